@@ -74,8 +74,11 @@ func (l *Log) decidedStartLocked() int64 {
 func (l *Log) firstNeededOffset() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.start.unconfirmed || l.start.dropped != nil {
+	switch {
+	case l.start.unconfirmed:
 		return 0
+	case l.start.dropped != nil:
+		return l.decidedStartLocked()
 	}
 	return l.localStartLocked()
 }

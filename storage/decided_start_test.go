@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -302,6 +303,19 @@ func TestRepairBeforeTheStartMovesBackLeavesNoGap(t *testing.T) {
 	}
 }
 
+func TestRepairAcrossAnUnconfirmedStartWaitsForTheLeaderAndDiscardsNothing(t *testing.T) {
+	r, source := fullReplica(t).spoil(3, 4, 5, 6), fullReplica(t)
+	check(t, errors.Join(r.AdvanceLogStart(5), source.AdvanceLogStart(5)))
+	r.start.unconfirmed = true
+	check(t, sidefile.DiscardDamage.CreateUnsynced(r.mem, r.path))
+	expectError(t, "the repair without a leader", r.repair(source), errUnsettledStart)
+
+	check(t, errors.Join(r.compareStart(5), r.repair(source)))
+	if got := len(all(t, r.Log, 5)); got != replicaEnd-5 {
+		t.Errorf("%d records are left from offset 5 on, want %d", got, replicaEnd-5)
+	}
+}
+
 func TestFollowerAppliesNoRetentionOfItsOwn(t *testing.T) {
 	r := fullReplica(t)
 	r.Log.StartControl().Follow()
@@ -409,6 +423,20 @@ func TestTieredLogTakesNoRemovedSegmentForRemote(t *testing.T) {
 	r.openTiered()
 	if _, err := r.Fetch(t.Context(), 0); protocol.CodeOf(err) != protocol.ErrCorruptMessage {
 		t.Fatalf("a read of the removed records: %v", err)
+	}
+}
+
+func TestTieredFollowerDropsNoRecordThatRemoteStorageLacks(t *testing.T) {
+	r := fullReplica(t)
+	r.openTiered()
+	r.Log.StartControl().Follow()
+	check(t, r.Offload(10, r.EpochFor(9)))
+	r.setRetention(-1, 10*replicaBatchBytes)
+	r.owner.space.total.Store(1 << 30)
+	r.retain()
+	r.open(r.mem.Kill())
+	if r.expectStart(0, 0); r.LocalLogStartOffset() != 10 {
+		t.Errorf("the offsets below %d count as remote, but only those below 10 were uploaded", r.LocalLogStartOffset())
 	}
 }
 

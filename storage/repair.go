@@ -188,7 +188,7 @@ func (r *repair) fetchPatches(ctx context.Context, sources []Source) (missing er
 		case bad.Suspected:
 			r.dismiss(bad, err)
 			continue
-		case r.discardAll && !lacksRoom(err):
+		case r.discardAll && !lacksRoom(err) && !errors.Is(err, errUnsettledStart):
 			p = patch{Range: bad, at: r.staged.size, after: bad.From, discarded: []DamagedRange{{From: bad.From, To: bad.To}}}
 			err = r.discard(&p, p.To)
 		}

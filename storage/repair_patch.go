@@ -27,6 +27,9 @@ type Source interface {
 // errHarmless is the result for a suspected range of which no replica has more.
 var errHarmless = errors.New("the other replicas have the same")
 
+// errUnsettledStart is the result for a range that no source has supplied from below a start that can move back.
+var errUnsettledStart = errors.New("the repair waits until a leader has confirmed the log start offset")
+
 // patch is the replacement for a damaged range, staged in a scratch file.
 type patch struct {
 	damage.Range
@@ -62,8 +65,9 @@ func (r *repair) mayLearnEpochs(p *patch, leo int64) bool {
 // fetchPatch stages a range. Each source gets a turn as the first one, because the result
 // can only be judged as a whole.
 func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Source) (p patch, err error) {
+	from := max(bad.From, r.log.firstNeededOffset())
 	for first := range max(len(sources), 1) {
-		p = patch{Range: bad, at: r.staged.size, next: max(bad.From, r.log.firstNeededOffset()), after: bad.From}
+		p = patch{Range: bad, at: r.staged.size, next: from, after: bad.From}
 		failure := r.fill(ctx, &p, append(sources[first:len(sources):len(sources)], sources[:first]...))
 		if failure == nil {
 			return p, nil
@@ -75,6 +79,9 @@ func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Sou
 		if err == nil || err == errHarmless {
 			err = failure
 		}
+	}
+	if from < r.log.LocalLogStartOffset() && !bad.Suspected {
+		err = fmt.Errorf("%w: %w", errUnsettledStart, err)
 	}
 	return p, err
 }
