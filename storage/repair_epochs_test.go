@@ -43,3 +43,18 @@ func TestRepairKeepsItsOwnEpochsAgainstADamagedSource(t *testing.T) {
 		t.Errorf("the epochs are %v, want %v", got, want)
 	}
 }
+
+func TestRepairRestoresALeaderEpochWhoseBatchesAreAllDamaged(t *testing.T) {
+	const from, to = 21, 28
+	r := fullReplica(t)
+	for offset := int64(from); offset < to; offset++ {
+		r.flip(offset, 100, 1)
+	}
+	check(t, r.mem.Remove(filepath.Join(r.Path(), checkpoint.EpochsFile)))
+	r.open(r.mem.Kill())
+	r.scrub()
+	r.expectDamage(from, to)
+
+	check(t, r.repair(fullReplica(t)))
+	r.expectIntact()
+}

@@ -214,6 +214,26 @@ func TestDamageOnEachSideOfAResumePointCostsNoOtherRecord(t *testing.T) {
 	}
 }
 
+func TestResumePointOfASegmentThatWasSealedSinceIsUsedUnlessTheSegmentEndsEarly(t *testing.T) {
+	const point, sealedEnd, end = 40, 50, 55
+	for _, endsEarly := range []bool{false, true} {
+		c, rng := newResumingLog(t), rand.New(rand.NewPCG(1, 1))
+		check(t, errors.Join(c.copyAtRandom(rng, point), resume(c.store, c.Log, point), c.copyAtRandom(rng, sealedEnd-point)))
+		last, err := c.Read(sealedEnd-1, 1, sealedEnd, true)
+		check(t, err)
+		last.Release()
+		check(t, errors.Join(c.Roll(), c.flushClosed(), c.copyAtRandom(rng, end-sealedEnd)))
+		mem, want := c.mem.Kill(), int64(point)
+		if endsEarly {
+			change(t, mem, c.file(0, segment.LogSuffix), func(p []byte) []byte { return p[:last.read.Position] })
+			want = 0
+		}
+		if c = c.restartedOn(mem); c.damage.resumedAt != want {
+			t.Errorf("the segment ends early (%t), and recovery resumes at %d, want %d", endsEarly, c.damage.resumedAt, want)
+		}
+	}
+}
+
 func TestOpenIndexesThatAreRemovedAreRebuilt(t *testing.T) {
 	for name, next := range map[string]func(*compactedLog){
 		"reads":        func(*compactedLog) {},
@@ -263,6 +283,26 @@ func TestDamagedSegmentWithoutItsIndexHoldsUpNoOther(t *testing.T) {
 	}
 	if scanBytes, _ := c.unresumedLocked(); scanBytes > 0 || len(c.snapshots) > 0 {
 		t.Errorf("%d bytes and %d snapshots still wait", scanBytes, len(c.snapshots))
+	}
+}
+
+func TestDamagedSegmentExpiresByTheNewestTimeInItsIndex(t *testing.T) {
+	mem, newest := vfs.NewMem(), time.Now().Add(1000*time.Hour) // later than the file's time
+	l := openTest(t, mem, "/t-0", smallOptions())
+	appendTest(t, l, produced{size: 300, timestamp: newest.UnixMilli()}.build(t), 0)
+	check(t, errors.Join(l.Roll(), l.Close()))
+	change(t, mem, l.file(0, segment.LogSuffix), func(p []byte) []byte { clear(p); return p })
+
+	var now time.Time
+	opts := cleanOptions()
+	opts.Config.RetentionMs, opts.RecoveryPoint = time.Minute.Milliseconds(), 1
+	opts.Now = func() time.Time { return now }
+	l = openTest(t, mem, "/t-0", opts)
+	for wantStart, age := range []time.Duration{0, time.Hour} {
+		now = newest.Add(age)
+		if _, err := l.Retain(l.LEO()); err != nil || l.LogStartOffset() != int64(wantStart) {
+			t.Errorf("%v after its newest record, the log starts at %d, want %d: %v", age, l.LogStartOffset(), wantStart, err)
+		}
 	}
 }
 

@@ -153,6 +153,16 @@ func TestExportFindsDamage(t *testing.T) {
 	}
 }
 
+func TestExportRefusesABatchWhoseLeaderEpochHasChanged(t *testing.T) {
+	const lowByteOfTheEpoch = 15 // No CRC covers it.
+	r := fullReplica(t)
+	r.flip(3, lowByteOfTheEpoch, 1)
+	e, err := r.Export(0, 10)
+	check(t, err)
+	defer e.Release()
+	expectError(t, "the verification", e.Verify(), protocol.ErrKafkaStorageError)
+}
+
 func TestRevokedBlocksCannotBeRead(t *testing.T) {
 	released := 0
 	blocks := &Blocks{Data: [][]byte{records(t, 10, 10)}, End: 10, Done: func(int64) { released++ }}

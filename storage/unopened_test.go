@@ -1,11 +1,16 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
@@ -104,6 +109,32 @@ func TestDeletionKeepsAReplicaInDoubt(t *testing.T) {
 	if l, err := r.store.Create(tp("t", 0), protocol.UUID{2}, nil); err != nil || l.LEO() != 0 {
 		t.Fatalf("a new topic of the name: %v", err)
 	}
+}
+
+func TestDeletionFreesAFullVolumeOfAReplicaThatCouldNotBeOpened(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := emptyReplica(t)
+		closeStore(t, r.store, 1)
+		mem := r.mem.Kill()
+		check(t, segment.RemoveFiles(mem, r.path, 0))
+		failOps(mem, "create", segment.LogSuffix, syscall.ENOSPC)
+		r.cfg.Now = time.Now
+		s := openStore(t, mem, openDirs(t, mem, "/d"), r.cfg)
+		if !s.Unopened(tp("t", 0)) {
+			t.Fatal("the replica is open")
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go s.runDeletions(ctx)
+		synctest.Wait()
+
+		check(t, s.Delete(tp("t", 0)))
+		time.Sleep(2 * time.Minute)
+		entries, err := mem.ReadDir("/d")
+		if err != nil || slices.ContainsFunc(entries, func(e vfs.Entry) bool { return e.IsDir }) {
+			t.Errorf("the log directory has %v: %v", entries, err)
+		}
+	})
 }
 
 func TestEmptyLogWithoutATopicIDIsOpened(t *testing.T) {

@@ -1,8 +1,13 @@
 package replica
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata/record"
@@ -97,6 +102,29 @@ func TestFollowerThatCannotAppendStallsOnlyAnISRThatCouldDoWithoutIt(t *testing.
 	h.p().fail(errDisk)
 	_, replicas := h.manager.onlineReplicas()
 	wantEqual(t, "the online replicas", len(replicas), 0)
+}
+
+// electionCounter is a controller that counts the requests for elections.
+type electionCounter struct{ requests atomic.Int32 }
+
+func (c *electionCounter) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if _, isElection := req.(*kmsg.ElectLeadersRequest); isElection {
+		c.requests.Add(1)
+	}
+	return req.ResponseKind(), nil
+}
+
+func TestIntactReplicaAsksAnOlderControllerForAnElectionWhenItsPartitionLosesItsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		controller := new(electionCounter)
+		h := newHosted(t, healing, func(_ *hosted, cfg *Config) { cfg.ISR.Controller = controller })
+		go h.manager.RunHealing(t.Context())
+		time.Sleep(time.Minute)
+		wantEqual(t, "the requests while it leads", controller.requests.Load(), 0)
+		h.elect(protocol.NoNode, 1)
+		time.Sleep(time.Minute)
+		wantEqual(t, "it has asked", controller.requests.Load() > 0, true)
+	})
 }
 
 func TestOnlyReplicaSkipsMissingFirstSegmentsUnlessTheyHoldState(t *testing.T) {
