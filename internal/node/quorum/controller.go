@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/controller"
 	"github.com/klamm/klamm/controller/decide"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/follower"
@@ -124,6 +125,7 @@ func (c *controllerRole) Start(ctx context.Context, stage *host.Stage) error {
 		}
 		return err
 	})
+	stage.Run("metadata log", c.watchMetadataDir)
 	stage.Run("controller", c.controller.Run)
 	stage.Run("registration", (&registrar{c, make(chan struct{}, 1), make(chan struct{}, 1)}).run)
 	stage.Run("own vote", c.newVoterRecord().run)
@@ -141,6 +143,15 @@ func (c *controllerRole) Start(ctx context.Context, stage *host.Stage) error {
 		if err := c.serve(ctx, stage, listener); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// watchMetadataDir returns the error of the metadata log's directory once it fails. The next append would end the node
+// too, but a voter that waits for a snapshot appends nothing, and Raft would offer it that snapshot forever.
+func (c *controllerRole) watchMetadataDir(ctx context.Context) error {
+	if wait.Receive(ctx, c.Dirs[0].Failed()) {
+		return c.Dirs[0].Err()
 	}
 	return nil
 }

@@ -61,6 +61,16 @@ func TestVoterThatLostItsRaftStoreIsRefused(t *testing.T) {
 	n.awaitCaughtUp()
 }
 
+func TestControllerThatAppendsNothingStopsWhenItsMetadataDirectoryFails(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 1)
+	n.set("controller.quorum.voters=" + asVoters(n, newTestNode(t, 2)))
+	n.format(offline.FormatOptions{ClusterID: testCluster})
+	n.start()
+	n.controller().Dirs[0].Fail(errors.New("a bad sector"))
+	expectError(t, n.awaitFailure(), "a bad sector")
+}
+
 func TestControllerWithoutVotersIsRefused(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, 1)
