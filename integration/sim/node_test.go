@@ -414,8 +414,8 @@ func (n *node) remember(l *life, lostPower bool) {
 			at := end{log.TopicID(), log.LEO(), log.FlushedTo()}
 			// A log that restarts at a later offset shows that offset before its directory is synced. It has no record to keep.
 			mayBeRestarting := lostPower && isInterrupted && at.offset == log.LocalLogStartOffset()
-			// After a failed operation, the files of a log need not be what it believes.
-			if l.hasFaultIn(log.Dir().Path()) {
+			// After a failed operation or amid a truncation, the files of a log need not be what it believes.
+			if l.hasFaultIn(log.Dir().Path()) || (isInterrupted && l.mayTruncate(tp, log)) {
 				committed := l.permanentEnd(tp, at.topic)
 				at.offset, at.synced = min(at.offset, committed), min(at.synced, committed)
 			}
@@ -429,6 +429,13 @@ func (n *node) remember(l *life, lostPower bool) {
 			n.ends[tp] = end{at.topic, at.synced, at.synced}
 		}
 	}
+}
+
+// mayTruncate reports whether a log has no record of its current leader, and so may have diverged from that leader's.
+func (l *life) mayTruncate(tp protocol.TopicPartition, log *storage.Log) bool {
+	p, ok := l.broker.Image().Partition(tp)
+	latest, _ := log.LatestEpoch()
+	return ok && p.Leader != l.n.id && latest < p.LeaderEpoch
 }
 
 // permanentEnd returns the offset below which a replica never truncates its log, and so must not lose a record to a
