@@ -316,6 +316,15 @@ func TestRepairAcrossAnUnconfirmedStartWaitsForTheLeaderAndDiscardsNothing(t *te
 	}
 }
 
+func TestRepairRemovesAMissingSegmentBelowTheStartInsteadOfPaddingIt(t *testing.T) {
+	r := laterReplica(t)
+	check(t, r.listMissingSegments(0, 20)) // Its removal has failed, after the log had given up those offsets.
+	check(t, r.repair())
+	if r.SegmentCount() != 1 || len(r.Damage()) > 0 {
+		t.Errorf("the log has %d segments and the damage %v", r.SegmentCount(), r.Damage())
+	}
+}
+
 func TestFollowerAppliesNoRetentionOfItsOwn(t *testing.T) {
 	r := fullReplica(t)
 	r.Log.StartControl().Follow()

@@ -31,6 +31,7 @@ func (s *Store) RepairOrDiscard(ctx context.Context, l *Log, sources []Source, g
 	dir := l.Path()
 	discard, _ := sidefile.DiscardDamage.Exists(l.fs, dir) // in doubt, nothing is given up
 	l.setRepairFailed(false)
+	err = l.deleteObsoleteDamage()
 	for from := int64(0); ; {
 		base, ok, splitErr := l.nextToRepair(from)
 		err = cmp.Or(err, splitErr)
@@ -53,6 +54,16 @@ func (s *Store) RepairOrDiscard(ctx context.Context, l *Log, sources []Source, g
 		err = sidefile.DiscardDamage.RemoveUnsynced(l.fs, dir)
 	}
 	return repaired, err
+}
+
+// deleteObsoleteDamage removes the segments below a settled log start offset if the first is damaged. A repair would
+// pad that segment, which could then pass for one that an operator has put back.
+func (l *Log) deleteObsoleteDamage() error {
+	if !l.isDamaged(l.firstBase()) || l.firstNeededOffset() < l.LocalLogStartOffset() {
+		return nil
+	}
+	_, err := l.DeleteSegmentsBelowStart()
+	return err
 }
 
 func (l *Log) setRepairFailed(failed bool) {
