@@ -255,6 +255,17 @@ func (m *mirror) mayLackMarker() bool {
 	return false
 }
 
+// lacksMarker reports whether the unverified copy of a source without open transactions has one.
+func (m *mirror) lacksMarker() bool {
+	for partition := range int32(ledgerPartitions) {
+		log, _ := m.target.leaderLog(protocol.TopicPartition{Topic: ledgerTopic, Partition: partition})
+		if log != nil && log.LastStableOffset(log.LEO()) < log.LEO() {
+			return m.mayLackMarker()
+		}
+	}
+	return false
+}
+
 // endOverlaps requires the first copy to end in the healed clusters, while the transactions still overlap.
 func (m *mirror) endOverlaps() {
 	isDone := func() bool { return !m.overlaps || m.closing || m.ledgerHasCaughtUp() || m.mayLackMarker() }

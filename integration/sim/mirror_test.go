@@ -100,7 +100,8 @@ func (m *mirror) run() *world {
 	if !m.closing {
 		source.load.ledger.settle(m.compare)
 		source.load.ledger.settle(m.commitLast)
-		target.mix.faults, m.closing = weights, true
+		// The command refuses to promote such a copy, and advises a failover.
+		target.mix.faults, m.closing, m.failsOver = weights, true, m.lacksMarker()
 		target.act(m.close)
 		target.drive(3*time.Second, nil)
 		target.mix.faults = nil
