@@ -196,6 +196,7 @@ func (l *ledger) checkReaders() {
 		})
 	}
 	for _, p := range l.producers {
+		var withOffsets []*transaction
 		want := int64(-1)
 		for _, t := range p.txns {
 			if t.committed == "" {
@@ -204,11 +205,11 @@ func (l *ledger) checkReaders() {
 			}
 			l.w.check.counts.committed++
 			if t.hasOffset {
-				want = t.number
+				want, withOffsets = t.number, append(withOffsets, t)
 			}
 		}
 		l.settle(func(a *actor) string {
-			if got, ok := l.fetchOffset(a, p); !ok || got != want {
+			if got, ok := l.fetchOffset(a, p); !ok || got > want || got < l.lastKeptOffset(withOffsets) {
 				return fmt.Sprintf("invariant 7: the stable offset of %s is %d (served: %t), and its last committed transaction has %d", p.id, got, ok, want)
 			}
 			return ""

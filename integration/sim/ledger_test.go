@@ -32,6 +32,7 @@ type transaction struct {
 	number    int64
 	writes    []*write
 	hasOffset bool
+	offset    partOfTransaction // if hasOffset
 	// sharesEpoch is set under the old protocol, in which a producer keeps its epoch for its next transaction.
 	sharesEpoch bool
 
@@ -54,30 +55,44 @@ type write struct {
 	partition int32
 	value     string // of both records, and the key of the first
 	offset    int64  // of the first record, or -1 while it is unknown
-	// uncleanEpoch is the partition's last unclean election before the write.
+	part      partOfTransaction
+	// isLost is set once a reader has lacked the write because of mayBeLost.
+	isLost bool
+}
+
+// partOfTransaction is a write or a group's offset, as far as an unclean election can affect it.
+type partOfTransaction struct {
+	tp protocol.TopicPartition
+	// uncleanEpoch is the result of lastUncleanElection before the part was sent.
 	uncleanEpoch protocol.LeaderEpoch
-	// isRead is set once a reader has had the write, and isLost once a reader has lacked it because of mayBeLost.
-	isRead, isLost bool
+	// isRead is set once a reader has had the part.
+	isRead bool
+}
+
+func (l *ledger) newPart(topic string, partition int32) partOfTransaction {
+	part := partOfTransaction{tp: protocol.TopicPartition{Topic: topic, Partition: partition}}
+	part.uncleanEpoch = part.lastUncleanElection(l.w.check.newestImage())
+	return part
+}
+
+// lastUncleanElection returns the leader epoch of the partition's last unclean election, or 0.
+func (p *partOfTransaction) lastUncleanElection(img *metadata.Image) protocol.LeaderEpoch {
+	return img.UncleanElections(p.tp).Last().LeaderEpoch
 }
 
 func (l *ledger) add(t *transaction, partition int32) *write {
 	w := &write{txn: t, partition: partition, value: fmt.Sprintf("%v/%d", t, len(t.writes)), offset: -1}
-	w.uncleanEpoch = w.lastUncleanElection(l.w.check.newestImage())
+	w.part = l.newPart(ledgerTopic, partition)
 	t.writes, l.writes[partition], l.byValue[w.value] = append(t.writes, w), append(l.writes[partition], w), w
 	return w
 }
 
-// lastUncleanElection returns the leader epoch of the last unclean election in the write's partition, or 0.
-func (w *write) lastUncleanElection(img *metadata.Image) protocol.LeaderEpoch {
-	return img.UncleanElections(protocol.TopicPartition{Topic: ledgerTopic, Partition: w.partition}).Last().LeaderEpoch
-}
-
-// mayBeLost reports whether a partition may abort a write of a committed transaction. Injected errors can make all of
+// mayBeLost reports whether a partition may abort its part of a committed transaction. Injected errors can make all of
 // its replicas suspect. After the unclean election, a leader cannot tell an open transaction of the old protocol from an
 // earlier one whose abort marker is lost (docs/reference/transactions.md).
-func (l *ledger) mayBeLost(w *write) bool {
+func (l *ledger) mayBeLost(t *transaction, part *partOfTransaction) bool {
 	// The final check holds the lock of the image, and the seeds with errors run one goroutine at a time.
-	return l.w.mix.diskErrors && w.txn.sharesEpoch && !w.isRead && w.lastUncleanElection(l.w.check.newest) > w.uncleanEpoch
+	return l.w.mix.diskErrors && t.sharesEpoch && !part.isRead && part.lastUncleanElection(l.w.check.newest) > part.uncleanEpoch
 }
 
 // locate records where a write is, which is in one place and after the transaction's
@@ -140,7 +155,7 @@ func (l *ledger) read(reader string, partition int32, from, to int64, records []
 		}
 		if r.key == r.value {
 			l.locate(w, r.offset)
-			seen[w], w.isRead = true, true
+			seen[w], w.part.isRead = true, true
 		}
 		if w.isLost {
 			l.w.failf("invariant 6: %s has %s at offset %d, which an earlier reader lacked", reader, r.value, r.offset)
@@ -151,7 +166,7 @@ func (l *ledger) read(reader string, partition int32, from, to int64, records []
 		if w.offset < from || to <= w.offset || seen[w] {
 			continue
 		}
-		if w.isLost = l.mayBeLost(w); !w.isLost {
+		if w.isLost = l.mayBeLost(w.txn, &w.part); !w.isLost {
 			l.outcome(w.txn, false, fmt.Sprintf("%s lacks %s at offset %d", reader, w.value, w.offset))
 		}
 	}
@@ -263,12 +278,9 @@ func (l *ledger) fetchOffset(a *actor, p *txnProducer) (offset int64, ok bool) {
 	if !ok {
 		return 0, false
 	}
-	least := int64(-1)
-	for _, t := range p.txns {
-		if t.hasOffset && t.acked && t.ackedIn <= known.LeaderEpoch {
-			least = t.number
-		}
-	}
+	expected := slices.DeleteFunc(slices.Clone(p.txns), func(t *transaction) bool {
+		return !t.hasOffset || !t.acked || t.ackedIn > known.LeaderEpoch
+	})
 	req := &kmsg.OffsetFetchRequest{RequireStable: true, Groups: []kmsg.OffsetFetchRequestGroup{{
 		Group: p.id, MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: ledgerTopic, Partitions: []int32{0}}},
 	}}}
@@ -277,11 +289,23 @@ func (l *ledger) fetchOffset(a *actor, p *txnProducer) (offset int64, ok bool) {
 	if !ok || resp.Groups[0].ErrorCode != 0 || resp.Groups[0].Topics[0].Partitions[0].ErrorCode != 0 {
 		return 0, false
 	}
+	least := l.lastKeptOffset(expected)
 	switch offset = resp.Groups[0].Topics[0].Partitions[0].Offset; {
 	case offset < least:
 		l.w.failf("invariant 7: %s committed offset %d in a transaction, and node %d returns %d as stable", p.id, least, n.id, offset)
 	case offset > 0:
+		p.txns[offset-1].offset.isRead = true
 		l.outcome(p.txns[offset-1], true, fmt.Sprintf("node %d returns its offset", n.id))
 	}
 	return offset, true
+}
+
+// lastKeptOffset returns the last offset of some committed transactions that no election can have taken, or -1.
+func (l *ledger) lastKeptOffset(txns []*transaction) int64 {
+	for _, t := range slices.Backward(txns) {
+		if !l.mayBeLost(t, &t.offset) {
+			return t.number
+		}
+	}
+	return -1
 }

@@ -231,7 +231,7 @@ func (p *txnProducer) commitOffset(t *transaction) bool {
 	if p.version == 1 && !p.send(add, p.findCoordinator, func(r kmsg.Response) int16 { return r.(*kmsg.AddOffsetsToTxnResponse).ErrorCode }) {
 		return false
 	}
-	t.hasOffset = true
+	t.hasOffset, t.offset = true, p.w.load.ledger.newPart(protocol.OffsetsTopic, 0)
 	req := &kmsg.TxnOffsetCommitRequest{
 		TransactionalID: p.id, ProducerID: p.producerID, ProducerEpoch: p.epoch, Group: p.id, Generation: -1,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{
