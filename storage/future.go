@@ -236,8 +236,7 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 	l, err := OpenLog(s.fs, path, opts)
 	if err != nil && affectsOneReplica(err) {
 		s.log.Warn().Err(err).Str("path", path).Msg("cannot read future replica, renaming it to a stray directory")
-		aside := filepath.Join(d.path, retiredDirName(tp, protocol.NewUUID(), strayDirSuffix))
-		if err := s.fs.Rename(path, aside); err != nil {
+		if err := s.unlessFull(s.retireDir(foundLog{dir: d, path: path, tp: tp}, strayDirSuffix)); err != nil {
 			return s.dirFailed(d, err)
 		}
 		return nil
@@ -253,7 +252,7 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 	}
 	s.mu.Unlock()
 	if !keep {
-		return s.setAside(d, l, tp)
+		return s.unlessFull(s.setAside(d, l, tp))
 	}
 	return nil
 }
@@ -269,7 +268,7 @@ func (s *Store) checkFutures() error {
 		s.mu.Lock()
 		delete(s.futures, tp)
 		s.mu.Unlock()
-		if err := s.setAside(future.owner, future, tp); err != nil {
+		if err := s.unlessFull(s.setAside(future.owner, future, tp)); err != nil {
 			return err
 		}
 	}

@@ -463,6 +463,27 @@ func TestFutureReplicaWithoutASourceDoesNotBecomeTheLogUnmarked(t *testing.T) {
 	expectEqual(t, "the future replicas", len(s.Futures()), 1)
 }
 
+func TestStartOnAFullVolumeLeavesWhatItCannotSetAside(t *testing.T) {
+	for name, prepare := range map[string]func(*mover, *StoreConfig){
+		"a stray log and its future replica": func(_ *mover, cfg *StoreConfig) {
+			cfg.IsStray = func(protocol.TopicPartition, protocol.UUID) bool { return true }
+		},
+		"an unreadable future replica": func(w *mover, _ *StoreConfig) {
+			future, _ := w.store.Future(crashTP)
+			check(t, writeFile(w.fs, filepath.Join(future.Path(), checkpoint.PartitionMetadataFile), []byte("version: 7\n")))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, cfg := stoppedDuringMove(t), storeConfig()
+			prepare(w, &cfg)
+			failOps(w.fs, "rename", "-stray", syscall.ENOSPC)
+			s := openStore(t, w.fs, openDirs(t, w.fs, "/a", "/b"), cfg)
+			check(t, s.offline())
+			expectEqual(t, "the future replicas", len(s.Futures()), 0)
+		})
+	}
+}
+
 func TestSourceOfAMoveIsClosedForItsReadersOnceItIsRemoved(t *testing.T) {
 	w := moved(t)
 	source := w.log

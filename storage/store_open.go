@@ -211,9 +211,19 @@ func (s *Store) openAtStart(copies ...foundLog) error {
 		s.mu.Lock()
 		delete(s.logs, tp)
 		s.mu.Unlock()
-		return s.setAside(l.owner, l, tp)
+		return s.unlessFull(s.setAside(l.owner, l, tp))
 	}
 	return nil
+}
+
+// unlessFull returns the error of a start's attempt to set a directory aside, unless the volume is full. Only a
+// running broker can free the volume, and the next start tries again.
+func (s *Store) unlessFull(err error) error {
+	if isFull(err) {
+		s.log.Warn().Err(err).Msg("cannot rename a replica to a stray directory on a full volume; the next start tries again")
+		return nil
+	}
+	return err
 }
 
 // online returns the copies whose log directories are online.
