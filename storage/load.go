@@ -303,7 +303,7 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 		firstUnsynced = max(l.segmentIndexLocked(l.opts.RecoveryPoint), 0)
 	}
 	unindexed := slices.DeleteFunc(slices.Clone(l.segments), func(s *segment.Segment) bool { return s.Sealed || s.Stale })
-	compacted := sync.OnceValue(func() bool { return l.mayHaveCleanerGapsLocked(unindexed) })
+	mayHaveCleanerGaps := sync.OnceValues(func() (bool, error) { return l.mayHaveCleanerGapsLocked(unindexed) })
 	for i := 0; i < len(l.segments); i++ {
 		s := l.segments[i]
 		active := i == len(l.segments)-1
@@ -338,7 +338,13 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 		checked[s] = from
 		endsEarly := suspect && bad == nil && s.Next < l.segments[i+1].Base
 		// Compaction also leaves segments that end early, and a truncation would then lose all later records.
-		if endsEarly && (s.Next < l.opts.history.firstDirty || compacted()) {
+		mayBeCompacted := s.Next < l.opts.history.firstDirty
+		if endsEarly && !mayBeCompacted {
+			if mayBeCompacted, err = mayHaveCleanerGaps(); err != nil {
+				return nil, fmt.Errorf("recover %s: %w", l.path, err)
+			}
+		}
+		if endsEarly && mayBeCompacted {
 			l.suspectEndLocked(s, l.segments[i+1].Base)
 		} else if endsEarly {
 			bad = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: s.Size, Reason: fmt.Sprintf(

@@ -51,25 +51,31 @@ type history struct {
 
 // mayHaveCleanerGapsLocked reports whether a segment without indexes that ends early is better
 // explained by compaction than by a power loss. The latter needs a segment that klamm has not synced.
-func (l *Log) mayHaveCleanerGapsLocked(unindexed []*segment.Segment) bool {
+func (l *Log) mayHaveCleanerGapsLocked(unindexed []*segment.Segment) (bool, error) {
 	switch h := l.opts.history; {
 	case !l.opts.KeepDamage:
-		return false
+		return false, nil
 	case h.recoveryPointsLost, h.foreign && l.cfg.Compaction.Enabled:
-		return true
-	default:
-		return (h.foreign || l.opts.RecoveryPoint == 0) && l.showsCompactionLocked(unindexed)
+		return true, nil
+	case h.foreign, l.opts.RecoveryPoint == 0:
+		return l.showsCompactionLocked(unindexed)
 	}
+	return false, nil
 }
 
-// showsCompactionLocked reports whether one of the segments has gaps that only compaction leaves. A segment that
-// cannot be read may have some, and so is no reason for a truncation.
-func (l *Log) showsCompactionLocked(segments []*segment.Segment) bool {
-	return slices.ContainsFunc(segments, func(s *segment.Segment) bool {
+// showsCompactionLocked reports whether one of the segments has gaps that only compaction leaves.
+func (l *Log) showsCompactionLocked(segments []*segment.Segment) (bool, error) {
+	for _, s := range segments {
 		file, err := l.openLocked(s)
-		evidence := &evidenceReader{file: file}
-		return err != nil || damage.ShowsCompaction(evidence, s.Base, s.Size) || evidence.err != nil
-	})
+		if err != nil {
+			return false, err
+		}
+		evidence := &evidenceReader{file: l.recoveryReaderLocked(l.segmentIndexLocked(s.Base), file)}
+		if shows := damage.ShowsCompaction(evidence, s.Base, s.Size); shows || evidence.err != nil {
+			return shows, evidence.err
+		}
+	}
+	return false, nil
 }
 
 // suspectEndLocked leaves it to a repair to tell why a segment ends below the next one's base
