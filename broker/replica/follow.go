@@ -200,7 +200,9 @@ func (p *Partition) truncateLocked(truncate func(int64) error, offset int64) err
 	if err := p.rewriteLocked(func() error { return truncate(offset) }); err != nil {
 		return fmt.Errorf("truncate %s to %d: %w", p.tp, offset, err)
 	}
-	p.assertHighWatermarkLocked()
+	if p.log != nil {
+		p.highWatermark = min(p.highWatermark, p.log.LEO()) // A tiered log starts over if the offset is not local.
+	}
 	return nil
 }
 

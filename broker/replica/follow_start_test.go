@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -43,6 +44,20 @@ func TestFollowerStartsOverIfATruncationWouldUndoACompactionOrAnOffload(t *testi
 			wantEqual(t, "the LEO", h.log().LEO(), c.wantEnd)
 		})
 	}
+}
+
+func TestTieredFollowerThatStartsOverForABatchKeepsNoHighWatermark(t *testing.T) {
+	h := newHosted(t)
+	h.reconfigure(func(c *TopicConfig) { c.Log.Tiered = true })
+	h.write(timed(1), timed(1))
+	noError(t, h.log().Roll())
+	noError(t, h.log().Offload(2, 0))
+	h.change(electUncleanly...)
+	damaged := placed(1, 2)
+	damaged[len(damaged)-1] ^= 1 // The append after the truncation fails.
+	wantError(t, "the append", h.p().AppendAsFollower(position(t, h.p()), damaged, 3, 2), protocol.ErrCorruptMessage)
+	highWatermark, _ := h.p().HighWatermark()
+	wantEqual(t, "the high watermark and the LEO", [2]int64{highWatermark, h.log().LEO()}, [2]int64{})
 }
 
 func TestCopiedBytesCountForReplicationAndWhileAddingForReassignments(t *testing.T) {
