@@ -105,6 +105,8 @@ func (m *Member) install(to *Member) (err error) {
 		return err
 	}
 	defer func() { _ = src.Close() }()
+	to.step.Lock() // Closing the sink can remove the snapshot from which the other member is starting.
+	defer to.step.Unlock()
 	sink, err := to.cfg.Snapshots.Create(meta)
 	if err != nil {
 		return err
@@ -119,8 +121,6 @@ func (m *Member) install(to *Member) (err error) {
 	if err := sink.Close(); err != nil {
 		return err
 	}
-	to.step.Lock()
-	defer to.step.Unlock()
 	if err := to.cfg.StateMachine.Restore(meta, &all); err != nil {
 		return err
 	}
