@@ -27,6 +27,15 @@ func (c *checks) refetchesBelow(l *life, topic *metadata.Topic, p *metadata.Part
 	return 0
 }
 
+// mayBeDeletedBelow reports whether a client, or the retention that the load has set, has deleted all records below an offset.
+func (c *checks) mayBeDeletedBelow(offset int64, topic *metadata.Topic, p *metadata.Partition) bool {
+	k := key{topic.ID, p.ID}
+	if trimmed(topic.Name) {
+		return offset <= max(c.askedToDelete[k], c.w.tiers.manifest(k).LogStartOffset)
+	}
+	return !safe(topic.Name) && offset <= c.askedToDelete[k]
+}
+
 // inEpochs looks at the leader epochs of what was appended to a log since the last look:
 // they do not go back, and the log knows of each where it is.
 func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log, highWatermark int64) {
@@ -73,7 +82,7 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 			at.to, at.epoch = b.NextOffset(), epoch
 		}
 		// A leader's first epoch begins at its log start offset. A diverged follower truncates there, even inside a batch.
-		if err == nil && at.to == from && !safe(topic.Name) && leo <= c.askedToDelete[key{topic.ID, p.ID}] {
+		if err == nil && at.to == from && c.mayBeDeletedBelow(leo, topic, p) {
 			break
 		}
 		if err != nil || at.to == from {
