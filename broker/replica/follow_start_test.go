@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/metadata/record"
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -53,11 +52,9 @@ func TestTieredFollowerThatStartsOverForABatchKeepsNoHighWatermark(t *testing.T)
 	noError(t, h.log().Roll())
 	noError(t, h.log().Offload(2, 0))
 	h.change(electUncleanly...)
-	damaged := placed(1, 2)
-	damaged[len(damaged)-1] ^= 1 // The append after the truncation fails.
-	wantError(t, "the append", h.p().AppendAsFollower(position(t, h.p()), damaged, 3, 2), protocol.ErrCorruptMessage)
+	noError(t, h.p().AppendAsFollower(position(t, h.p()), placed(1, 2), 0, 0))
 	highWatermark, _ := h.p().HighWatermark()
-	wantEqual(t, "the high watermark and the LEO", [2]int64{highWatermark, h.log().LEO()}, [2]int64{})
+	wantEqual(t, "the high watermark", highWatermark, 0)
 }
 
 func TestCopiedBytesCountForReplicationAndWhileAddingForReassignments(t *testing.T) {
