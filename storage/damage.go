@@ -47,8 +47,6 @@ type damageState struct {
 	// replayedFrom and replayedTo enclose the offsets whose producer state was read back from
 	// the disk. Damage elsewhere has not affected it.
 	replayedFrom, replayedTo int64
-	// hasRebuiltEpochs is set if opening the log took the leader epochs from its intact batches. It never changes afterwards.
-	hasRebuiltEpochs bool
 	// outdated are the base offsets of the repaired segments that the producer state has yet to be derived from.
 	outdated []int64
 }

@@ -355,7 +355,6 @@ func (l *Log) wholeBatchFrom(file io.ReaderAt, base, from, size int64) (bool, er
 
 // rebuildEpochsLocked takes the epochs from the batches of all segments.
 func (l *Log) rebuildEpochsLocked(checked rebuiltFrom) error {
-	l.damage.hasRebuiltEpochs = slices.ContainsFunc(l.segments, func(s *segment.Segment) bool { return s.Size > 0 })
 	if !slices.ContainsFunc(l.segments, func(s *segment.Segment) bool { return !checked.hasWhole(s) }) {
 		return nil // recovery has seen them all
 	}

@@ -295,7 +295,7 @@ func (r *repair) withPatchedEpochs(present func(offset int64) int32) func(offset
 	return func(offset int64) int32 {
 		epoch := present(offset)
 		for _, p := range r.patches {
-			if offset < p.To && r.mayLearnEpochs(&p, leo) {
+			if offset < p.To && p.mayLearnEpochs(leo) {
 				epoch = max(epoch, int32(p.epochs.EpochFor(offset))) // Padding has the log's epoch, which can be later.
 			}
 		}
@@ -398,7 +398,7 @@ func (r *repair) learnEpochsLocked() error {
 	for _, p := range r.patches {
 		seen := p.epochs.Entries
 		unknown := slices.ContainsFunc(seen, func(e EpochEntry) bool { return epochs.EpochFor(e.Start) != e.Epoch })
-		if !unknown || !r.mayLearnEpochs(&p, l.leo) {
+		if !unknown || !p.mayLearnEpochs(l.leo) {
 			continue
 		}
 		epochs.Replace(p.From, p.To, seen)

@@ -20,6 +20,9 @@ func TestRepairRestoresTheStartOfALeaderEpoch(t *testing.T) {
 			r.open(r.mem.Kill())
 			r.scrub()
 			r.expectDamage(first, first+1)
+			check(t, r.writeEpochs())
+			r.open(r.mem.Kill()) // Now nothing shows that the epochs were rebuilt.
+			r.scrub()
 
 			check(t, r.repair(fullReplica(t)))
 			r.expectIntact()

@@ -48,18 +48,26 @@ type patch struct {
 	sparse bool
 	// epochs are those of the staged batches.
 	epochs checkpoint.Epochs
-}
-
-// mayLackEpochs reports whether the log may never have seen the leader epochs of a patch's range. Otherwise its own
-// epochs are the better evidence, because no CRC covers those of the source.
-func (r *repair) mayLackEpochs(p *patch) bool {
-	return p.Start == p.End || r.log.damage.hasRebuiltEpochs
+	// isContradicted is set once this log has had better evidence for an epoch. No CRC covers that of the source.
+	isContradicted bool
 }
 
 // mayLearnEpochs reports whether the log may take a patch's epochs. If the patch covers only a part of the log's
 // end, its last epoch would pass for that of the last record, and make the log diverge.
-func (r *repair) mayLearnEpochs(p *patch, leo int64) bool {
-	return r.mayLackEpochs(p) && (!p.partial || p.To != leo)
+func (p *patch) mayLearnEpochs(leo int64) bool {
+	return !p.isContradicted && (!p.partial || p.To != leo)
+}
+
+// contradicts reports whether the log's epochs and the header of its damaged batch agree on another leader epoch than
+// the source's batch has. The epochs alone are no such evidence, because a start may have rebuilt them from the intact batches.
+func (r *repair) contradicts(p *patch, b batch.Batch) bool {
+	known, position := int32(r.log.EpochFor(b.LastOffset())), p.Start+p.size
+	if b.LeaderEpoch() == known || position >= p.End {
+		return false
+	}
+	own := make(batch.Batch, batch.HeaderSize)
+	n, _ := r.scan.File.ReadAt(own, position) // An unreadable header is no evidence.
+	return n == len(own) && own.BaseOffset() == b.BaseOffset() && own.LeaderEpoch() == known
 }
 
 // fetchPatch stages a range. Each source gets a turn as the first one, because the result
@@ -189,6 +197,7 @@ func (r *repair) stage(p *patch, data []byte) error {
 		if r.scan.End == 0 && p.size == 0 && b.BaseOffset() < p.From && b.NextOffset() > p.next && b.NextOffset() <= p.To {
 			r.earlierBase = new(b.BaseOffset())
 		}
+		p.isContradicted = p.isContradicted || r.contradicts(p, b)
 		if b.BaseOffset() < p.after || b.NextOffset() <= p.next || b.NextOffset() > p.To || !r.hasEpoch(p, b) {
 			return fmt.Errorf("the other replica's batch at offset %d, of leader epoch %d, does not fit this log", b.BaseOffset(), b.LeaderEpoch())
 		}
@@ -215,8 +224,8 @@ func (p *patch) noteGap(b batch.Batch) {
 }
 
 // hasEpoch reports whether a batch belongs to this log's history, which offset and leader
-// epoch identify. The epoch that follows the range may have begun in it. Of whole segments that are
-// missing, the log may know no epochs but those around them.
+// epoch identify. The epoch that follows the range may have begun in it. Of batches that are
+// missing or destroyed, the log may know no epochs but those around them.
 func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	epoch, known := b.LeaderEpoch(), int32(r.log.EpochFor(b.LastOffset()))
 	following := int32(r.log.EpochFor(p.To))
@@ -233,7 +242,7 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	// If the log learned that epoch, it would take them for part of it, and hide the divergence.
 	precedesFollowing := epoch < following || p.To == r.log.LEO()
 	isUnknown := known < 0 && (following < 0 || precedesFollowing)
-	isBetween := r.mayLackEpochs(p) && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && precedesFollowing
+	isBetween := !p.isContradicted && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && precedesFollowing
 	return isUnknown || isBetween || epoch == -1 || epoch == following
 }
 
