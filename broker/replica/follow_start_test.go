@@ -52,7 +52,7 @@ func TestTieredFollowerThatStartsOverForABatchKeepsNoHighWatermark(t *testing.T)
 	noError(t, h.log().Roll())
 	noError(t, h.log().Offload(2, 0))
 	h.change(electUncleanly...)
-	noError(t, h.p().AppendAsFollower(position(t, h.p()), placed(1, 2), 0, 0))
+	noError(t, h.p().AppendAsFollower(position(t, h.p()), buildBatch(batch.Options{BaseOffset: 1, LeaderEpoch: 1}, 1, 1), 0, 0))
 	highWatermark, _ := h.p().HighWatermark()
 	wantEqual(t, "the high watermark", highWatermark, 0)
 }
