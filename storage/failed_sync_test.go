@@ -63,3 +63,19 @@ func TestZerosAtTheEndOfALogAreNoTornWrite(t *testing.T) {
 		}
 	}
 }
+
+func TestFlushAfterACrashSyncsTheNameOfASegmentThatThePreviousProcessCreated(t *testing.T) {
+	r := fullReplica(t)
+	closeStore(t, r.store, 1)
+	r.open(r.mem.Kill())
+	check(t, r.Roll())
+	next := replicaBatch(t, replicaEnd)
+	next.SetLeaderEpoch(int32(r.EpochFor(replicaEnd - 1))) // A new epoch would make the flush write a file.
+	_, err := r.AppendAsFollower(next)
+	check(t, err)
+
+	r.open(r.mem.Kill())
+	check(t, r.Flush(r.LEO()))
+	r.open(r.mem.Crash(nil))
+	expectEqual(t, "the log end offset", r.LEO(), replicaEnd+1)
+}

@@ -531,6 +531,8 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 	l.flushedTo = l.leo
 	if !l.opts.Clean {
 		l.flushedTo = min(l.opts.RecoveryPoint, l.leo)
+		// The previous process may have created a segment without syncing its name.
+		l.dirDirty = l.dirDirty || l.flushedTo <= l.activeLocked().Base
 	}
 	l.epochs.TruncateFromEnd(l.leo)
 	l.epochs.TruncateFromStart(l.decidedStartLocked())
