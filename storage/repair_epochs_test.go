@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
 
@@ -57,6 +58,22 @@ func TestRepairRestoresALeaderEpochWhoseBatchesAreAllDamaged(t *testing.T) {
 	r.open(r.mem.Kill())
 	r.scrub()
 	r.expectDamage(from, to)
+
+	check(t, r.repair(fullReplica(t)))
+	r.expectIntact()
+}
+
+func TestRepairFillsASuspectedGapThatBeginsAnUnknownLeaderEpoch(t *testing.T) {
+	r := fullReplica(t)
+	closeStore(t, r.store, 1)
+	r.edit(0, func(p []byte) []byte { return p[:7*replicaBatchBytes] })
+	check(t, segment.RemoveIndexFiles(r.mem, r.Path(), 0))
+	check(t, r.mem.Remove(filepath.Join(r.Path(), checkpoint.EpochsFile)))
+	r.open(r.mem.Kill())
+	r.scrub()
+	if got := r.Damage(); !slices.Equal(got, []DamagedRange{{From: 7, To: 10, Suspected: true}}) {
+		t.Fatalf("the damage is %v, want a suspected gap", got)
+	}
 
 	check(t, r.repair(fullReplica(t)))
 	r.expectIntact()

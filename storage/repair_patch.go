@@ -235,7 +235,7 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	if epoch == known {
 		return true
 	}
-	if p.Suspected {
+	if p.Suspected && p.Start < p.End { // The suspicion is about the epoch itself.
 		return false
 	}
 	// A later epoch shows that the records after the range have diverged, and have yet to be truncated.
