@@ -162,11 +162,9 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 			return err
 		}
 		id, err := checkpoint.ParsePartitionMetadata(data)
-		wasFlushed := l.opts.Clean || l.opts.RecoveryPoint > 0
 		// A crash leaves only a first part of the file. Other damage must not let another topic adopt the records.
-		hasLostID := func() bool {
-			return wasFlushed || (!checkpoint.IsPartialPartitionMetadata(data) && hasRecords(l.fs, l.path, entries))
-		}
+		mayBeTorn := !l.opts.Clean && checkpoint.IsPartialPartitionMetadata(data)
+		hasLostID := func() bool { return l.opts.RecoveryPoint > 0 || (!mayBeTorn && hasRecords(l.fs, l.path, entries)) }
 		switch {
 		case errors.Is(err, checkpoint.ErrUnknownVersion):
 			return &FormatError{Path: path, Err: err}

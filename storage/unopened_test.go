@@ -137,6 +137,16 @@ func TestDeletionFreesAFullVolumeOfAReplicaThatCouldNotBeOpened(t *testing.T) {
 	})
 }
 
+func TestRemainsOfAFailedCreationAreOpenedAfterACleanShutdown(t *testing.T) {
+	r := emptyReplica(t)
+	closeStore(t, r.store, 1)
+	mem := r.mem.Kill()
+	check(t, writeFile(mem, "/d/t-0/"+checkpoint.PartitionMetadataFile, []byte("version: 0\ntopic_id: ")))
+	if r.open(mem); r.Log == nil {
+		t.Error("a replica that has never had a record stays offline")
+	}
+}
+
 func TestEmptyLogWithoutATopicIDIsOpened(t *testing.T) {
 	r := emptyReplica(t)
 	mem := r.mem.Kill()
