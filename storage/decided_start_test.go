@@ -184,6 +184,14 @@ func TestStartMovesBackWithinTheFirstSegment(t *testing.T) {
 	r.expectIntact()
 }
 
+func TestStartMovesBackFromTheLogEndWithItsEpochs(t *testing.T) {
+	r := fullReplica(t)
+	check(t, r.AdvanceLogStart(replicaEnd))
+	r.epochs.TruncateFromEnd(replicaEnd) // as at a start
+	check(t, r.compareStart(0))
+	r.expectIntact()
+}
+
 func TestRepairOfTheStartDoesNotHideADivergence(t *testing.T) {
 	const followerEpoch, leaderEpoch = 3, 5
 	appendSegment := func(to *testReplica, base int64, epoch int32) {

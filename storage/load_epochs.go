@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"path/filepath"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
@@ -70,11 +71,11 @@ func (l *Log) confirmEpochsLocked(checked rebuiltFrom) error {
 // prependEpochsLocked adds the epochs before the checkpoint's first entry. They are missing if
 // the log start offset has moved back, because its own checkpoint was lost or not yet written.
 func (l *Log) prependEpochsLocked() error {
-	if len(l.epochs.Entries) == 0 {
-		return nil
-	}
 	var seen checkpoint.Epochs
-	first := l.epochs.Entries[0]
+	first := EpochEntry{Epoch: math.MaxInt32, Start: l.leo} // A log that began at its end has no entry.
+	if len(l.epochs.Entries) > 0 {
+		first = l.epochs.Entries[0]
+	}
 	err := segment.Source(l.openSegmentLocked).Walk(l.localStartLocked(), first.Start, func(b batch.Batch) error {
 		epoch := min(protocol.LeaderEpoch(b.LeaderEpoch()), first.Epoch)
 		seen.Observe(epoch, b.BaseOffset())
