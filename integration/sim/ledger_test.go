@@ -33,6 +33,7 @@ type transaction struct {
 	writes    []*write
 	hasOffset bool
 	offset    partOfTransaction // if hasOffset
+	decision  partOfTransaction
 	// sharesEpoch is set under the old protocol, in which a producer keeps its epoch for its next transaction.
 	sharesEpoch bool
 
@@ -60,7 +61,7 @@ type write struct {
 	isLost bool
 }
 
-// partOfTransaction is a write or a group's offset, as far as an unclean election can affect it.
+// partOfTransaction is a write, a group's offset or the coordinator's decision, as far as an unclean election can affect it.
 type partOfTransaction struct {
 	tp protocol.TopicPartition
 	// uncleanEpoch is the result of lastUncleanElection before the part was sent.
@@ -88,11 +89,14 @@ func (l *ledger) add(t *transaction, partition int32) *write {
 }
 
 // mayBeLost reports whether a partition may abort its part of a committed transaction. Injected errors can make all of
-// its replicas suspect. After the unclean election, a leader cannot tell an open transaction of the old protocol from an
-// earlier one whose abort marker is lost (docs/reference/transactions.md).
+// its replicas suspect, or those of the coordinator. After the unclean election, nobody can tell an open transaction of
+// the old protocol from another one of the same epoch (docs/reference/transactions.md).
 func (l *ledger) mayBeLost(t *transaction, part *partOfTransaction) bool {
-	// The final check holds the lock of the image, and the seeds with errors run one goroutine at a time.
-	return l.w.mix.diskErrors && t.sharesEpoch && !part.isRead && part.lastUncleanElection(l.w.check.newest) > part.uncleanEpoch
+	if !l.w.mix.diskErrors || !t.sharesEpoch || part.isRead {
+		return false
+	}
+	img := l.w.check.newest // The final check holds its lock, and the seeds with errors run one goroutine at a time.
+	return part.lastUncleanElection(img) > part.uncleanEpoch || t.decision.lastUncleanElection(img) > t.decision.uncleanEpoch
 }
 
 // locate records where a write is, which is in one place and after the transaction's

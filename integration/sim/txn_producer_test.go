@@ -135,6 +135,7 @@ func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
 
 func (p *txnProducer) begin() *transaction {
 	t := &transaction{producer: p.id, number: int64(len(p.txns) + 1), sharesEpoch: p.version == 1, began: time.Now()}
+	t.decision = p.w.load.ledger.newPart(protocol.TransactionStateTopic, coordinator.PartitionOf(p.id, txnPartitions))
 	p.txns = append(p.txns, t)
 	return t
 }
