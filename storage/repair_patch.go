@@ -58,8 +58,9 @@ func (p *patch) mayLearnEpochs(leo int64) bool {
 	return !p.isContradicted && (!p.partial || p.To != leo)
 }
 
-// contradicts reports whether the log's epochs and the header of its damaged batch agree on another leader epoch than
-// the source's batch has. The epochs alone are no such evidence, because a start may have rebuilt them from the intact batches.
+// contradicts reports whether the log's epochs and the header of its damaged batch agree on a leader epoch that
+// differs from that of the source's batch. The epochs alone are no such evidence, because a start may have rebuilt them
+// from the intact batches.
 func (r *repair) contradicts(p *patch, b batch.Batch) bool {
 	known, position := int32(r.log.EpochFor(b.LastOffset())), p.Start+p.size
 	if b.LeaderEpoch() == known || position >= p.End {
@@ -235,7 +236,7 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	if epoch == known {
 		return true
 	}
-	if p.Suspected && p.Start < p.End { // The suspicion is about the epoch itself.
+	if p.Suspected && p.Start < p.End { // Only a batch of the known epoch can show that the suspected one is wrong.
 		return false
 	}
 	// A later epoch shows that the records after the range have diverged, and have yet to be truncated.

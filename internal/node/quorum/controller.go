@@ -147,10 +147,13 @@ func (c *controllerRole) Start(ctx context.Context, stage *host.Stage) error {
 	return nil
 }
 
+// handoverTime lets the broker of a combined node ask for its controlled shutdown, which it skips once the member has failed.
+const handoverTime = time.Second
+
 // watchMetadataDir returns the error of the metadata log's directory once it fails. The next append would end the node
 // too, but a voter that waits for a snapshot appends nothing, and Raft would offer it that snapshot forever.
 func (c *controllerRole) watchMetadataDir(ctx context.Context) error {
-	if wait.Receive(ctx, c.Dirs[0].Failed()) {
+	if wait.Receive(ctx, c.Dirs[0].Failed()) && wait.Sleep(ctx, handoverTime) {
 		return c.Dirs[0].Err()
 	}
 	return nil
