@@ -249,6 +249,8 @@
 // limit the descriptors, delete records, trim the metadata log, write compressed batches, and search by time.
 // A broker whose directories stay online must pass all checks. After a directory has failed, its untiered safe
 // replicas must return with all records below their high watermarks. Damaged records must be repaired.
+// Errors on all replicas can lead to an unclean election of a safe partition. A commit of the old transaction protocol
+// that no reader has seen may then end as an abort.
 //
 // Start reading at driver_test.go and world.run, then faults_test.go, check_test.go, records_test.go,
 // groups_test.go, team_test.go, ledger_test.go and script_test.go.
