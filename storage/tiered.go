@@ -124,6 +124,9 @@ func (l *Log) Offload(end int64, lastEpoch protocol.LeaderEpoch) error {
 	}
 	l.syncing.Lock()
 	err := l.markOffloaded()
+	if err == nil { // The flush had no work if only the epochs are unsaved, and a start could not correct them afterwards.
+		err = l.writeFailed(l.writeEpochs())
+	}
 	l.mu.Lock()
 	if i := l.segmentIndexLocked(end); err == nil && i > 0 && l.cfg.Tiered && end <= l.leo && l.agreesLocked(end, lastEpoch) {
 		l.offloadedTo = max(l.offloadedTo, l.segments[i].Base)
