@@ -247,6 +247,11 @@ func (m *mirror) diverge() {
 			w.load.produceTo(t)
 		}
 		a.sleep(3*maxLag/2, 2*maxLag)
+		if w.rng.IntN(3) > 0 { // Otherwise the mirror sees a source that is too short, and needs no comparison.
+			w.net.setCut(m.links(), true)
+			defer w.net.reopen()
+			defer w.net.setCut(m.links(), false)
+		}
 		if !a.ended && !w.load.stopped && leader.listens(protocol.BrokerListener) != 0 {
 			leader.shutDown()
 			w.after(2*sessionTimeout, "", func() { w.comeBack(leader) })
