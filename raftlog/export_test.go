@@ -140,3 +140,6 @@ const LogMembership = raft.LogConfiguration
 
 // Holds reports whether the store has an entry at index.
 func (e *Engine) Holds(index uint64) bool { return e.logs.db.GetLog(index, new(raft.Log)) == nil }
+
+// RestartRaft ends the session, as a failed transfer of the leadership does.
+func (e *Engine) RestartRaft() { e.session.Load().restart <- errTransfer }

@@ -161,6 +161,8 @@ func (e *Engine) runSession(ctx context.Context) error {
 	background.Wait()
 	e.applied = s.fsm.applied.Load()
 	e.session.Store(nil)
+	// The next session knows no leader. If this node has no vote, no event of the library would publish that.
+	e.leadership.follow(protocol.NoNode, e.leadership.elected().Epoch)
 	if err == nil {
 		err = e.fail.get()
 	}

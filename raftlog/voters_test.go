@@ -187,6 +187,18 @@ func TestLoserOfAnEarlyElectionForgetsASilentWinner(t *testing.T) {
 	d.await("it to forget the winner", func() bool { return !loser.HasLeader() })
 }
 
+func TestNodeWithoutAVoteForgetsItsLeaderWhenRaftRestarts(t *testing.T) {
+	t.Parallel()
+	d := newDynamic(t, nil)
+	d.engine(d.propose("a", 0, 1, 2)).Invite(d.voters[3])
+	d.await("it to follow", d.engine(3).HasLeader)
+	for i := range 3 {
+		d.crash(i)
+	}
+	d.engine(3).RestartRaft()
+	d.await("it to forget the leader", func() bool { return !d.engine(3).HasLeader() })
+}
+
 // An uninvited node is removed from the membership, and can be invited again.
 func TestUninvitedNodeIsRemoved(t *testing.T) {
 	t.Parallel()
