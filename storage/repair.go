@@ -288,7 +288,7 @@ func (r *repair) rewrite(ctx context.Context) error {
 	return err
 }
 
-// withPatchedEpochs returns the leader epochs that the log will have after learnEpochsLocked. By its present epochs,
+// withPatchedEpochs returns the leader epochs that the log will have after learnEpochs. By its present epochs,
 // the scan of the copy would suspect the repaired batches again.
 func (r *repair) withPatchedEpochs(present func(offset int64) int32) func(offset int64) int32 {
 	leo := r.log.LEO()
@@ -323,8 +323,15 @@ func (r *repair) install(out *scratch, fresh *segment.Segment, left findings) er
 	if err := errors.Join(r.store.checkpointCleaner(l.owner), l.saveDamage(math.MaxInt64), r.keepDiscarded()); err != nil {
 		return err
 	}
+	// The epochs go first. After the rename, no repair would follow a crash and learn them again.
+	hasLearned := r.learnEpochs()
+	if hasLearned {
+		if err := l.writeFailed(l.writeEpochs()); err != nil {
+			return err
+		}
+	}
 	l.mu.Lock()
-	err := r.replaceLocked(out, fresh, left)
+	err := r.replaceLocked(out, fresh, left, hasLearned)
 	if err != nil {
 		err = l.failLocked(fmt.Errorf("install repaired segment %d of %s: %w", fresh.Base, l.path, err))
 	}
@@ -350,7 +357,7 @@ func (r *repair) confirmPatchedLocked() {
 	r.log.damage.ranges[r.segment] = ranges
 }
 
-func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findings) error {
+func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findings, hasLearnedEpochs bool) error {
 	l := r.log
 	if err := segment.RemoveIndexFiles(l.fs, l.path, fresh.Base); err != nil {
 		return err
@@ -363,8 +370,11 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 	l.swaps.Add(1)
 	l.setDamageLocked(fresh, left)
 	l.noteReindexedLocked(fresh)
-	if err := r.learnEpochsLocked(); err != nil {
-		return err
+	if hasLearnedEpochs {
+		if err := l.prependEpochsLocked(); err != nil {
+			return err
+		}
+		l.epochs.TruncateFromStart(l.decidedStartLocked())
 	}
 	if base, isDue := r.rederivesFromLocked(fresh); isDue {
 		return l.rederiveLocked(base)
@@ -391,23 +401,22 @@ func (r *repair) rederivesFromLocked(fresh *segment.Segment) (base int64, isDue 
 	return base, true
 }
 
-// learnEpochsLocked adds the leader epochs of the repaired batches. A log does not know those if its start
+// learnEpochs adds the leader epochs of the repaired batches. A log does not know those if its start
 // has moved back, or if it has rebuilt its epochs from the intact batches.
-func (r *repair) learnEpochsLocked() error {
+func (r *repair) learnEpochs() (hasLearned bool) {
 	l, epochs := r.log, &r.log.epochs
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	for _, p := range r.patches {
 		seen := p.epochs.Entries
 		unknown := slices.ContainsFunc(seen, func(e EpochEntry) bool { return epochs.EpochFor(e.Start) != e.Epoch })
-		if !unknown || !p.mayLearnEpochs(l.leo) {
-			continue
+		if unknown && p.mayLearnEpochs(l.leo) {
+			epochs.Replace(p.From, p.To, seen)
+			epochs.TruncateFromStart(l.decidedStartLocked())
+			hasLearned = true
 		}
-		epochs.Replace(p.From, p.To, seen)
-		if err := l.prependEpochsLocked(); err != nil {
-			return err
-		}
-		epochs.TruncateFromStart(l.decidedStartLocked())
 	}
-	return nil
+	return hasLearned
 }
 
 func (l *Log) firstBase() int64 {

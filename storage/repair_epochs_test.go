@@ -78,3 +78,24 @@ func TestRepairFillsASuspectedGapThatBeginsAnUnknownLeaderEpoch(t *testing.T) {
 	check(t, r.repair(fullReplica(t)))
 	r.expectIntact()
 }
+
+func TestCrashDuringARepairLosesNoLearnedEpoch(t *testing.T) {
+	healthy := fullReplica(t)
+	for cut, isDone := 1, false; !isDone && !t.Failed(); cut++ {
+		t.Run(fmt.Sprint(cut), func(t *testing.T) {
+			r := fullReplica(t)
+			r.flip(14, 100, 1)
+			check(t, r.mem.Remove(filepath.Join(r.Path(), checkpoint.EpochsFile)))
+			r.open(r.mem.Kill())
+			r.scrub()
+			check(t, r.writeEpochs())
+			r.mem.CutPowerAt(r.mem.Ops() + cut)
+			isDone = r.repair(healthy) == nil
+
+			r.open(r.mem.Kill())
+			r.scrub()
+			check(t, r.repair(healthy))
+			r.expectIntact()
+		})
+	}
+}
