@@ -323,7 +323,7 @@ func (r *repair) install(out *scratch, fresh *segment.Segment, left findings) er
 	if err := errors.Join(r.store.checkpointCleaner(l.owner), l.saveDamage(math.MaxInt64), r.keepDiscarded()); err != nil {
 		return err
 	}
-	// The epochs go first. After the rename, no repair would follow a crash and learn them again.
+	// The epochs go first, because no later repair would learn them again after a crash.
 	hasLearned := r.learnEpochs()
 	if hasLearned {
 		if err := l.writeFailed(l.writeEpochs()); err != nil {

@@ -84,7 +84,7 @@ func TestCrashDuringARepairLosesNoLearnedEpoch(t *testing.T) {
 	for cut, isDone := 1, false; !isDone && !t.Failed(); cut++ {
 		t.Run(fmt.Sprint(cut), func(t *testing.T) {
 			r := fullReplica(t)
-			r.flip(14, 100, 1)
+			r.edit(0, func(p []byte) []byte { return p[:7*replicaBatchBytes] })
 			check(t, r.mem.Remove(filepath.Join(r.Path(), checkpoint.EpochsFile)))
 			r.open(r.mem.Kill())
 			r.scrub()
@@ -92,8 +92,10 @@ func TestCrashDuringARepairLosesNoLearnedEpoch(t *testing.T) {
 			r.mem.CutPowerAt(r.mem.Ops() + cut)
 			isDone = r.repair(healthy) == nil
 
-			r.open(r.mem.Kill())
-			r.scrub()
+			for range 2 { // The first start finds the epochs again, but also clears the list of damage.
+				r.open(r.mem.Kill())
+				r.scrub()
+			}
 			check(t, r.repair(healthy))
 			r.expectIntact()
 		})
