@@ -503,6 +503,9 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 		}
 	}
 	if len(l.segments) == 0 {
+		if l.opts.needsTopicID && l.topicID == protocol.ZeroUUID {
+			start = 0 // The next start would take a later segment for a sign of records whose topic is unknown.
+		}
 		s, err := l.createLocked(start)
 		if err != nil {
 			return l.failLocked(err)

@@ -12,7 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
@@ -144,6 +146,18 @@ func TestRemainsOfAFailedCreationAreOpenedAfterACleanShutdown(t *testing.T) {
 	check(t, writeFile(mem, "/d/t-0/"+checkpoint.PartitionMetadataFile, []byte("version: 0\ntopic_id: ")))
 	if r.open(mem); r.Log == nil {
 		t.Error("a replica that has never had a record stays offline")
+	}
+}
+
+func TestDirectoryThatAPowerLossHasEmptiedIsOpenedByEveryStart(t *testing.T) {
+	r := emptyReplica(t)
+	check(t, writeFile(r.mem, "/d/"+checkpoint.LogStartOffsetFile, []byte("0\n1\nt 0 3\n")))
+	check(t, durable.Remove(r.mem, sidefile.LogStarts.Path("/d")))
+	check(t, errors.Join(r.mem.RemoveAll(r.path), r.mem.Mkdir(r.path)))
+	for start := range 2 {
+		if r.open(r.mem.Kill()); r.Log == nil {
+			t.Fatalf("start %d keeps the replica offline", start)
+		}
 	}
 }
 
