@@ -18,22 +18,22 @@ type scanned struct {
 	committedEpoch protocol.LeaderEpoch
 }
 
-// refetchesBelow returns the end of the first records that a follower lists as missing, as far as a client has asked to
-// delete them. A follower fetches such records again if a new leader has not learned of their deletion.
+// refetchesBelow returns the end of the first records that a follower lists as missing, as far as they may be deleted.
+// A follower fetches such records again if a new leader has not learned of their deletion.
 func (c *checks) refetchesBelow(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) int64 {
 	if from, to := log.MissingStart(); from < to && l.n.id != p.Leader {
-		return min(to, c.askedToDelete[key{topic.ID, p.ID}])
+		return min(to, c.mayBeDeletedBelow(topic, p))
 	}
 	return 0
 }
 
-// mayBeDeletedBelow reports whether a client, or the retention that the load has set, has deleted all records below an offset.
-func (c *checks) mayBeDeletedBelow(offset int64, topic *metadata.Topic, p *metadata.Partition) bool {
+// mayBeDeletedBelow returns the offset below which a client has asked to delete the records, or they have expired.
+func (c *checks) mayBeDeletedBelow(topic *metadata.Topic, p *metadata.Partition) int64 {
 	k := key{topic.ID, p.ID}
 	if trimmed(topic.Name) {
-		return offset <= max(c.askedToDelete[k], c.w.tiers.manifest(k).LogStartOffset)
+		return max(c.askedToDelete[k], c.w.tiers.of(k).start) // tiers.checkStart has verified it
 	}
-	return !safe(topic.Name) && offset <= c.askedToDelete[k]
+	return c.askedToDelete[k]
 }
 
 // inEpochs looks at the leader epochs of what was appended to a log since the last look:
@@ -82,7 +82,7 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 			at.to, at.epoch = b.NextOffset(), epoch
 		}
 		// A leader's first epoch begins at its log start offset. A diverged follower truncates there, even inside a batch.
-		if err == nil && at.to == from && c.mayBeDeletedBelow(leo, topic, p) {
+		if err == nil && at.to == from && (!safe(topic.Name) || trimmed(topic.Name)) && leo <= c.mayBeDeletedBelow(topic, p) {
 			break
 		}
 		if err != nil || at.to == from {
