@@ -174,7 +174,7 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 	start := max(log.LogStartOffset(), c.refetchesBelow(l, topic, p, log))
 	from = max(from, min(start, c.deletedTo[k]))
 	if c.w.tiered(topic.Name) {
-		from = max(from, log.LocalLogStartOffset()) // tiers.step checks the rest
+		from = max(from, start, log.LocalLogStartOffset()) // tiers.step checks the rest
 	}
 	for from < highWatermark {
 		slice, err := log.Read(from, 64<<10, highWatermark, true)
