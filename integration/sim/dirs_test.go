@@ -2,10 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 )
 
@@ -47,10 +49,22 @@ func (c *checks) noteDirectory(l *life, k key, log *storage.Log) {
 	l.directories[k] = log.Dir()
 }
 
+// unfinishedMoves returns a broker's future replicas. An injected error can keep a broker from setting aside a log that
+// it is no longer assigned. That log and its future replica then wait for the next start.
+func (c *checks) unfinishedMoves(n *node) map[protocol.TopicPartition]*storage.Log {
+	l := n.running()
+	futures := l.store.Futures()
+	maps.DeleteFunc(futures, func(tp protocol.TopicPartition, future *storage.Log) bool {
+		_, isAssigned := l.repl.Partition(future.TopicID(), tp.Partition)
+		return !isAssigned && n.lastRefusingLife == int64(l.number)
+	})
+	return futures
+}
+
 // misplaced requires all moves to have ended, and the controller to know the directory of each replica.
 func (c *checks) misplaced(topic *metadata.Topic, p *metadata.Partition) string {
 	for i, id := range p.Replicas {
-		if futures := c.w.node(id).running().store.Futures(); len(futures) > 0 {
+		if futures := c.unfinishedMoves(c.w.node(id)); len(futures) > 0 {
 			return fmt.Sprintf("node %d still moves %d replicas", id, len(futures))
 		}
 		if dir := c.log(id, topic, p.ID).Dir(); p.Directories[i] != dir.ID() {
