@@ -21,7 +21,11 @@ type scanned struct {
 // refetchesBelow returns the end of the first records that a follower lists as missing, as far as they may be deleted.
 // A follower fetches such records again if a new leader has not learned of their deletion.
 func (c *checks) refetchesBelow(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) int64 {
-	if from, to := log.MissingStart(); from < to && l.n.id != p.Leader {
+	from, to := log.MissingStart()
+	if damage := log.Damage(); c.w.tiered(topic.Name) && len(damage) > 0 && damage[0].From <= log.LocalLogStartOffset() {
+		from, to = damage[0].From, damage[0].To // MissingStart is empty for a tiered log.
+	}
+	if from < to && l.n.id != p.Leader {
 		return min(to, c.mayBeDeletedBelow(topic, p))
 	}
 	return 0
