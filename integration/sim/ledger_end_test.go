@@ -196,23 +196,23 @@ func (l *ledger) checkReaders() {
 		})
 	}
 	for _, p := range l.producers {
-		var withOffsets []*transaction
-		want := int64(-1)
+		l.settle(func(a *actor) string { return l.wrongOffset(a, p) })
 		for _, t := range p.txns {
 			if t.committed == "" {
 				l.w.check.counts.aborted++
-				continue
-			}
-			l.w.check.counts.committed++
-			if t.hasOffset {
-				want, withOffsets = t.number, append(withOffsets, t)
+			} else {
+				l.w.check.counts.committed++
 			}
 		}
-		l.settle(func(a *actor) string {
-			if got, ok := l.fetchOffset(a, p); !ok || got > want || got < l.lastKeptOffset(withOffsets) {
-				return fmt.Sprintf("invariant 7: the stable offset of %s is %d (served: %t), and its last committed transaction has %d", p.id, got, ok, want)
-			}
-			return ""
-		})
 	}
+}
+
+// wrongOffset says why a group's stable offset is not that of its last committed transaction, or returns "".
+func (l *ledger) wrongOffset(a *actor, p *txnProducer) string {
+	got, ok := l.fetchOffset(a, p) // It is the only evidence of a commit whose records an election has taken.
+	committed := slices.DeleteFunc(slices.Clone(p.txns), func(t *transaction) bool { return t.committed == "" || !t.hasOffset })
+	if want := l.lastKeptOffset(committed); !ok || got != want {
+		return fmt.Sprintf("invariant 7: the stable offset of %s is %d (served: %t), and its last committed transaction has %d", p.id, got, ok, want)
+	}
+	return ""
 }
