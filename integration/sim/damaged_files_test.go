@@ -105,6 +105,30 @@ func (r *diskErrorRun) damageRecords(n *node, t target) {
 	r.check.damagedFiles++
 }
 
+// restoreTornTopicIDs follows the advice for a replica whose partition.metadata a power loss has cut short. A start sets
+// such a log aside. If an error stops the broker first, the next start cannot tell the cut from damage, and asks an operator.
+func (r *diskErrorRun) restoreTornTopicIDs() {
+	for _, n := range r.brokers() {
+		l := n.running()
+		if l == nil || l.store == nil || n.boots == 0 {
+			continue
+		}
+		for topic, p := range r.check.newestImage().PartitionsOn(n.id) {
+			tp := protocol.TopicPartition{Topic: topic.Name, Partition: p.ID}
+			dir, ok := n.replicaDir(tp)
+			if !ok || !l.store.Unopened(tp) {
+				continue
+			}
+			path, whole := filepath.Join(dir, "partition.metadata"), "version: 0\ntopic_id: "+topic.ID.String()
+			data, err := vfs.ReadFile(n.fs, path)
+			if left := strings.TrimRight(string(data), "\x00"); err == nil && left != whole && strings.HasPrefix(whole, left) {
+				r.tracef("an operator restores %s on node %d", path, n.id)
+				n.write(path, n.fs.OpenWrite, []byte(whole), 0)
+			}
+		}
+	}
+}
+
 // awaitRepairedFiles waits until the damaged replicas have all their records again. It reads the files itself,
 // because a read through the log would show the damage to the broker.
 func (r *diskErrorRun) awaitRepairedFiles() {

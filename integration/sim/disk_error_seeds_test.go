@@ -89,6 +89,7 @@ func (r *diskErrorRun) run() {
 
 	r.load.stop()
 	r.heal()
+	r.after(time.Minute, "", r.restoreTornTopicIDs)
 	r.awaitRepairedFiles()
 	r.checkHealed()
 	if r.failure() == "" {
