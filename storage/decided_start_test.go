@@ -413,6 +413,23 @@ func TestFollowerFreesAShortVolumeWithoutDeciding(t *testing.T) {
 	}
 }
 
+func TestTruncationDoesNotHideASegmentThatWasRemoved(t *testing.T) {
+	r := fullReplica(t)
+	closeStore(t, r.store, 1)
+	check(t, errors.Join(segment.RemoveFiles(r.mem, r.path, 10), durable.Remove(r.mem, r.file(10, segment.SnapshotSuffix))))
+	r.open(r.mem.Kill())
+	check(t, r.TruncateTo(19))
+	for i := 19; i < replicaEnd; i++ {
+		_, err := r.AppendAsFollower(replicaBatch(t, i))
+		check(t, err)
+	}
+
+	r.open(r.mem.Kill())
+	r.scrub()
+	check(t, r.repair(fullReplica(t)))
+	r.expectIntact()
+}
+
 func TestTruncationKeepsACopyFromTheDamageOn(t *testing.T) {
 	r := fullReplica(t).spoil(27)
 	want := readFile(t, r.mem, r.file(20, segment.LogSuffix))[7*replicaBatchBytes:]

@@ -270,6 +270,12 @@ func (l *Log) cutSegmentLocked(s *segment.Segment, offset int64) error {
 	if err := l.regrowLocked(s, old, offset); err != nil {
 		return err
 	}
+	// The segment may have lost its end or its successor. After the next append, nothing would look for that gap.
+	mayBeCompacted := l.cfg.Compaction.Enabled || s.Next < l.compaction.firstDirty
+	if s.Size == old && s.Next < offset && offset > l.localStartLocked() && !mayBeCompacted {
+		l.suspectEndLocked(s, offset)
+		s.Next = offset // The next segment begins after the gap.
+	}
 	s.Resumed = min(s.Resumed, s.Size)
 	l.maybeQueueResumePointLocked()
 	if s.Size == 0 {
