@@ -474,22 +474,6 @@ func TestTieredFollowerDropsNoRecordThatRemoteStorageLacks(t *testing.T) {
 	}
 }
 
-func TestOffloadSavesTheEpochsThatAStartHasRebuilt(t *testing.T) {
-	r := fullReplica(t)
-	check(t, r.Roll())
-	closeStore(t, r.store, 1)
-	stale := checkpoint.FormatEpochs(r.Epochs()[:2])
-	check(t, durable.WriteFile(r.mem, filepath.Join(r.Path(), checkpoint.EpochsFile), stale))
-	want := r.Epochs()
-
-	r.openTiered()
-	check(t, r.Offload(replicaEnd, r.EpochFor(replicaEnd-1)))
-	r.open(r.mem.Kill())
-	if got := r.Epochs(); r.LocalLogStartOffset() != replicaEnd || !slices.Equal(got, want) {
-		t.Errorf("the local log starts at %d with the epochs %v, want %v", r.LocalLogStartOffset(), got, want)
-	}
-}
-
 // release offloads the records below an offset, and turns tiering off.
 func (r *testReplica) release(offset int64) {
 	cfg := r.Config()

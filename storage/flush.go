@@ -167,7 +167,8 @@ func (l *Log) flushWorkLocked(upTo int64, active bool) (*flushWork, error) {
 	for first > 0 && (!l.segments[first-1].Sealed || l.endLocked(first-1) > l.flushedTo) {
 		first--
 	}
-	if l.flushedTo >= min(upTo, l.leo) && first == len(l.segments)-1 && len(l.snapshots) == 0 {
+	hasEpochs := l.epochs.Unsaved(l.leo)
+	if l.flushedTo >= min(upTo, l.leo) && first == len(l.segments)-1 && len(l.snapshots) == 0 && !hasEpochs {
 		return nil, nil
 	}
 	to, count := l.leo, len(l.segments)
@@ -176,7 +177,7 @@ func (l *Log) flushWorkLocked(upTo int64, active bool) (*flushWork, error) {
 	}
 	w := &flushWork{
 		to: to, path: l.path, snapshots: l.snapshots, dir: l.dirDirty,
-		epochs: l.epochs.Entries, hasEpochs: l.epochs.Unsaved(l.leo),
+		epochs: l.epochs.Entries, hasEpochs: hasEpochs,
 	}
 	for i := first; i < count; i++ {
 		s, closed := l.segments[i], i < len(l.segments)-1
@@ -329,7 +330,9 @@ func (l *Log) flushedLocked(w *flushWork) {
 	}
 	l.raiseRecoveryPointLocked(w.to)
 	if w.postponed {
-		l.epochs.Saved = checkpoint.UnreadableEpochs
+		if w.hasEpochs {
+			l.epochs.Saved = checkpoint.UnreadableEpochs
+		}
 		return
 	}
 	if p := w.point; p != nil {
@@ -390,16 +393,10 @@ func (l *Log) closeSyncing(finish func(*flushWork) error) error {
 // allWorkLocked returns the work that makes the whole log durable, even if its records already are.
 func (l *Log) allWorkLocked() (*flushWork, error) {
 	work, err := l.flushWorkLocked(l.leo, true)
-	if err != nil {
-		return nil, err
-	}
-	if work == nil {
+	if err == nil && work == nil {
 		work = &flushWork{to: l.leo, path: l.path}
 	}
-	if l.epochs.Unsaved(l.leo) {
-		work.epochs, work.hasEpochs, l.epochs.Saved = l.epochs.Entries, true, l.epochs.Entries
-	}
-	return work, nil
+	return work, err
 }
 
 // complete does the work and moves the recovery point.
