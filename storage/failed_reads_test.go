@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"io/fs"
 	"math"
 	"syscall"
@@ -16,6 +17,8 @@ type failingReadsFS struct {
 	path  string
 	fails func(end int64) bool
 }
+
+func (f failingReadsFS) Create(path string) (vfs.File, error) { return f.wrap(f.FS.Create, path) }
 
 func (f failingReadsFS) Open(path string) (vfs.File, error) { return f.wrap(f.FS.Open, path) }
 
@@ -39,6 +42,19 @@ func (f failingReadsFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, &fs.PathError{Op: "read", Path: f.fs.path, Err: syscall.EIO}
 	}
 	return f.File.ReadAt(p, off)
+}
+
+func TestSliceReadErrorFailsDirectory(t *testing.T) {
+	isFailing := false
+	fsys := failingReadsFS{vfs.NewMem(), "/a/t-0/" + segment.FileName(0, segment.LogSuffix), func(int64) bool { return isFailing }}
+	l := createTest(t, openStore(t, fsys, formatDirs(t, fsys, "/a"), storeConfig()), 0)
+	appendTest(t, l, record(t, "a"), 0)
+	slice := firstSlice(t, l)
+	defer slice.Release()
+	isFailing = true
+	if _, err := slice.ReadAt(make([]byte, 10), 0); err == nil || !errors.Is(l.Dir().Err(), syscall.EIO) {
+		t.Errorf("read: %v; directory: %v", err, l.Dir().Err())
+	}
 }
 
 func TestBadSectorInTheTornTailOfADamagedSegmentKeepsTheDirectoryOnline(t *testing.T) {

@@ -22,12 +22,11 @@ import (
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// limitedFS counts descriptors like a process with RLIMIT_NOFILE, and can fail reads.
+// limitedFS counts descriptors like a process with RLIMIT_NOFILE.
 type limitedFS struct {
 	vfs.FS
 	limit, open, peak atomic.Int64
 	shortage          error
-	readErr           error
 }
 
 func newLimitedFS(fsys vfs.FS) *limitedFS {
@@ -60,13 +59,6 @@ type limitedFile struct {
 func (f limitedFile) Close() error {
 	f.fs.open.Add(-1)
 	return f.File.Close()
-}
-
-func (f limitedFile) ReadAt(p []byte, off int64) (int, error) {
-	if f.fs.readErr != nil {
-		return 0, f.fs.readErr
-	}
-	return f.File.ReadAt(p, off)
 }
 
 func createTest(t *testing.T, s *Store, partition int32) *Log {
@@ -193,18 +185,6 @@ func TestShortageLeavesDirectoryOnline(t *testing.T) {
 				t.Errorf("records %q", got)
 			}
 		})
-	}
-}
-
-func TestSliceReadErrorFailsDirectory(t *testing.T) {
-	fsys := newLimitedFS(vfs.NewMem())
-	l := createTest(t, openStore(t, fsys, formatDirs(t, fsys, "/a"), storeConfig()), 0)
-	appendTest(t, l, record(t, "a"), 0)
-	slice := firstSlice(t, l)
-	defer slice.Release()
-	fsys.readErr = syscall.EIO
-	if _, err := slice.ReadAt(make([]byte, 10), 0); err == nil || !errors.Is(l.Dir().Err(), syscall.EIO) {
-		t.Errorf("read: %v; directory: %v", err, l.Dir().Err())
 	}
 }
 
