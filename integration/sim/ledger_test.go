@@ -61,7 +61,7 @@ type write struct {
 	isLost bool
 }
 
-// partOfTransaction is a write, a group's offset or the coordinator's decision, as far as an unclean election can affect it.
+// partOfTransaction is a write, a group's offset or a record of the coordinator, as far as an unclean election can affect it.
 type partOfTransaction struct {
 	tp protocol.TopicPartition
 	// uncleanEpoch is the result of lastUncleanElection before the part was sent.
@@ -81,6 +81,11 @@ func (p *partOfTransaction) lastUncleanElection(img *metadata.Image) protocol.Le
 	return img.UncleanElections(p.tp).Last().LeaderEpoch
 }
 
+// hasMetUncleanElection reports whether the partition has had an unclean election since the part was sent.
+func (p *partOfTransaction) hasMetUncleanElection(img *metadata.Image) bool {
+	return p.lastUncleanElection(img) > p.uncleanEpoch
+}
+
 func (l *ledger) add(t *transaction, partition int32) *write {
 	w := &write{txn: t, partition: partition, value: fmt.Sprintf("%v/%d", t, len(t.writes)), offset: -1}
 	w.part = l.newPart(ledgerTopic, partition)
@@ -96,7 +101,7 @@ func (l *ledger) mayBeLost(t *transaction, part *partOfTransaction) bool {
 		return false
 	}
 	img := l.w.check.newest // The final check holds its lock, and the seeds with errors run one goroutine at a time.
-	return part.lastUncleanElection(img) > part.uncleanEpoch || t.decision.lastUncleanElection(img) > t.decision.uncleanEpoch
+	return part.hasMetUncleanElection(img) || t.decision.hasMetUncleanElection(img)
 }
 
 // locate records where a write is, which is in one place and after the transaction's

@@ -41,8 +41,8 @@ type txnProducer struct {
 	epoch       int16
 	sequences   [ledgerPartitions]int32
 	coordinator *node // nil if it must be looked up
-	// uncleanEpoch is the result of lastUncleanElection before the producer ID was requested.
-	uncleanEpoch protocol.LeaderEpoch
+	// registration is the coordinator's record of the producer ID.
+	registration partOfTransaction
 }
 
 // startTransactions starts producers of both protocols, and the readers that check them.
@@ -92,28 +92,26 @@ func (p *txnProducer) init() bool {
 	if p.w.rng.IntN(2) == 0 {
 		req.ProducerID, req.ProducerEpoch = p.producerID, p.epoch
 	}
-	uncleanEpoch := p.lastUncleanElection()
+	registration := p.newCoordinatorPart()
 	return p.send(req, p.findCoordinator, func(r kmsg.Response) int16 {
 		resp := r.(*kmsg.InitProducerIDResponse)
 		if resp.ErrorCode == 0 {
 			p.newEpoch(resp.ProducerID, resp.ProducerEpoch)
-			p.initialized, p.uncleanEpoch = true, uncleanEpoch
+			p.initialized, p.registration = true, registration
 		}
 		return resp.ErrorCode
 	})
 }
 
-// lastUncleanElection returns the leader epoch of the last unclean election in the producer's partition of
-// __transaction_state, or 0.
-func (p *txnProducer) lastUncleanElection() protocol.LeaderEpoch {
-	tp := protocol.TopicPartition{Topic: protocol.TransactionStateTopic, Partition: coordinator.PartitionOf(p.id, txnPartitions)}
-	return p.w.check.newestImage().UncleanElections(tp).Last().LeaderEpoch
+// newCoordinatorPart returns a part in the producer's partition of __transaction_state.
+func (p *txnProducer) newCoordinatorPart() partOfTransaction {
+	return p.w.load.ledger.newPart(protocol.TransactionStateTopic, coordinator.PartitionOf(p.id, txnPartitions))
 }
 
 // mayLoseProducerID reports whether the coordinator has a reason to retire the producer ID. After an unclean
 // election it cannot know whether it has lost an epoch, even if it has lost nothing.
 func (p *txnProducer) mayLoseProducerID() bool {
-	return p.w.mix.losesRecords() || p.lastUncleanElection() > p.uncleanEpoch
+	return p.w.mix.losesRecords() || p.registration.hasMetUncleanElection(p.w.check.newestImage())
 }
 
 func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
@@ -135,7 +133,7 @@ func (p *txnProducer) newEpoch(producerID int64, epoch int16) {
 
 func (p *txnProducer) begin() *transaction {
 	t := &transaction{producer: p.id, number: int64(len(p.txns) + 1), sharesEpoch: p.version == 1, began: time.Now()}
-	t.decision = p.w.load.ledger.newPart(protocol.TransactionStateTopic, coordinator.PartitionOf(p.id, txnPartitions))
+	t.decision = p.newCoordinatorPart()
 	p.txns = append(p.txns, t)
 	return t
 }
