@@ -567,7 +567,7 @@ func (c *checks) missing() string {
 		if l.mayFailDisk || n.inspectable() == nil {
 			return fmt.Sprintf("the disk of node %d has a fault", n.id)
 		}
-		if at := l.replayer.Image().Offset(); at != img.Offset() {
+		if at := l.host.Metadata.Replayer.Image().Offset(); at != img.Offset() {
 			return fmt.Sprintf("node %d is at offset %d of %d", n.id, at, img.Offset())
 		}
 		if !n.broker {
@@ -627,7 +627,7 @@ func (c *checks) final() {
 	defer c.mu.Unlock()
 	var digest string
 	for _, n := range c.w.present() {
-		if got := n.running().replayer.Image().Digest(); digest == "" {
+		if got := n.running().host.Metadata.Replayer.Image().Digest(); digest == "" {
 			digest = got
 		} else if got != digest {
 			c.w.failf("invariant 8: the images differ at the end")

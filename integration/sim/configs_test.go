@@ -72,7 +72,7 @@ func (l *load) setConfig(at *node, kind kmsg.ConfigResourceType, name, key strin
 func (c *checks) finalConfigs(n *node) {
 	l, layers := n.running(), c.newest.Layers(n.id, config.FromMap(n.config.Static))
 	cordoned := config.ResolveDynamic(layers, nil).CordonedDirs
-	for _, dir := range l.dirs {
+	for _, dir := range l.host.Dirs {
 		if dir.Cordoned() != slices.Contains(cordoned, dir.Path()) {
 			c.w.failf("node %d has cordoned.log.dirs=%v, and takes %s for cordoned: %t", n.id, cordoned, dir.Path(), dir.Cordoned())
 		}

@@ -35,7 +35,7 @@ func (l *life) openController() error {
 		ids = append(ids, c.id)
 	}
 	l.member = memlog.NewMember(memlog.Config{
-		NodeID: n.id, StateMachine: &machine{Replayer: l.replayer, n: n}, Snapshots: snapshots,
+		NodeID: n.id, StateMachine: &machine{Replayer: l.host.Metadata.Replayer, n: n}, Snapshots: snapshots,
 		FirstEntry: controller.FirstEntry(n.id, ids, nil), Disk: n.raft,
 	}, len(ids))
 	rng := l.rand()
@@ -66,16 +66,16 @@ func (l *life) openController() error {
 		}
 	}
 	log := proposals{l.member, n.w}
-	ctl := controller.New(cfg, log, l.replayer, n.w.log)
-	l.replayer.Subscribe(ctl)
+	ctl := controller.New(cfg, log, l.host.Metadata.Replayer, n.w.log)
+	l.host.Metadata.Replayer.Subscribe(ctl)
 	served := &controllerapi.MetadataLog{
-		ClusterID: n.w.clusterID, Log: l.log, FS: l.disk, Dir: metadataDir,
-		Leadership: l.member.Leadership, Grown: l.replayer.Grown, Endpoint: n.w.controllerEndpoint,
+		ClusterID: n.w.clusterID, Log: l.host.Metadata.Log, FS: l.disk, Dir: metadataDir,
+		Leadership: l.member.Leadership, Grown: l.host.Metadata.Replayer.Grown, Endpoint: n.w.controllerEndpoint,
 	}
 	l.serveAll(protocol.ControllerListener, controllerapi.APIs(controllerapi.Config{
 		Controller: ctl, Metadata: served, Loggers: api.Loggers{NodeID: n.id, Log: n.w.log}, Log: n.w.log,
 	}))
-	l.serveAll(protocol.ControllerListener, []server.API{api.ApiVersions(api.Env{Kind: protocol.ControllerListener, Image: l.replayer.Image})})
+	l.serveAll(protocol.ControllerListener, []server.API{api.ApiVersions(api.Env{Kind: protocol.ControllerListener, Image: l.host.Metadata.Replayer.Image})})
 	l.run("raft", l.member.Run)
 	l.run("controller", ctl.Run)
 	return nil
@@ -110,7 +110,7 @@ func (l *life) openFollower() error {
 		voters[c.id] = hostPort(c.id, protocol.ControllerListener)
 	}
 	l.follower = follower.New(follower.Config{
-		NodeID: n.id, DirectoryID: l.dirs[0].ID(), ClusterID: n.w.clusterID, Voters: voters,
+		NodeID: n.id, DirectoryID: l.host.Dirs[0].ID(), ClusterID: n.w.clusterID, Voters: voters,
 		Dial: func(ctx context.Context, addr string) (follower.Conn, error) {
 			c, err := n.w.net.dial(ctx, n, addr)
 			if err != nil {

@@ -170,7 +170,7 @@ func (l *life) maybeFail(kind, path string) error {
 // hasFaultIn reports whether a log directory is the target of failDisk, or is offline after an injected error.
 func (l *life) hasFaultIn(path string) bool {
 	if l.injected.hasAny {
-		return slices.ContainsFunc(l.dirs, func(dir *storage.Dir) bool { return dir.Path() == path && dir.Err() != nil })
+		return slices.ContainsFunc(l.host.Dirs, func(dir *storage.Dir) bool { return dir.Path() == path && dir.Err() != nil })
 	}
 	return path == l.faultyDir && l.n.lastFailedLife.Load() == int64(l.number)
 }

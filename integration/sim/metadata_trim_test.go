@@ -10,16 +10,16 @@ func (w *world) trimMetadataLogs() {
 		if l == nil || l.mayFailDisk {
 			continue
 		}
-		n.must(l.log.Roll())
+		n.must(l.host.Metadata.Log.Roll())
 		w.snapshot(n)
 		needed, err := snapshot.RestartCheckpoints(n.fs, metadataDir)
 		if n.must(err); len(needed) == 0 {
 			continue
 		}
-		config := l.log.Config()
+		config := l.host.Metadata.Log.Config()
 		config.RetentionBytes = 0
-		l.log.SetConfig(config)
-		trimmed, err := l.log.Retain(needed[0].Offset)
+		l.host.Metadata.Log.SetConfig(config)
+		trimmed, err := l.host.Metadata.Log.Retain(needed[0].Offset)
 		n.must(err)
 		w.tracef("the metadata log of node %d starts at offset %d", n.id, trimmed.Start)
 	}

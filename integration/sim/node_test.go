@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -24,7 +26,6 @@ import (
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/record"
-	"github.com/klamm/klamm/metadata/replay"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -104,9 +105,6 @@ type life struct {
 	isStopping bool
 
 	host     *host.Node
-	dirs     []*storage.Dir // the first has the metadata log
-	log      *storage.Log
-	replayer *replay.Replayer
 	member   *memlog.Member // of a controller
 	follower *follower.Follower
 
@@ -262,8 +260,7 @@ func (l *life) open() (err error) {
 	if l.host, err = openHost(n.config, n.w.clusterID, l.disk, n.w.log); err != nil {
 		return err
 	}
-	l.dirs, l.log, l.replayer = l.host.Dirs, l.host.Metadata.Log, l.host.Metadata.Replayer
-	l.replayer.Subscribe(&watcher{w: n.w, node: n.id})
+	l.host.Metadata.Replayer.Subscribe(&watcher{w: n.w, node: n.id})
 	if n.controller {
 		return l.openController()
 	}
@@ -410,12 +407,13 @@ func (n *node) remember(l *life, lostPower bool) {
 	case l.store != nil:
 		n.ends = map[protocol.TopicPartition]end{}
 		isInterrupted := n.w.interruptions.asleep > 0
+		isTruncating := isInterrupted && isAnyLogBeingTruncated()
 		for tp, log := range l.store.Logs() {
 			at := end{log.TopicID(), log.LEO(), log.FlushedTo()}
 			// A log that restarts at a later offset shows that offset before its directory is synced. It has no record to keep.
 			mayBeRestarting := lostPower && isInterrupted && at.offset == log.LocalLogStartOffset()
 			// After a failed operation or amid a truncation, the files of a log need not be what it believes.
-			if l.hasFaultIn(log.Dir().Path()) || (isInterrupted && l.mayTruncate(tp, log)) {
+			if l.hasFaultIn(log.Dir().Path()) || (isTruncating && l.mayTruncate(tp, log)) {
 				committed := l.permanentEnd(tp, at.topic)
 				at.offset, at.synced = min(at.offset, committed), min(at.synced, committed)
 			}
@@ -427,6 +425,16 @@ func (n *node) remember(l *life, lostPower bool) {
 	if lostPower {
 		for tp, at := range n.ends {
 			n.ends[tp] = end{at.topic, at.synced, at.synced}
+		}
+	}
+}
+
+// isAnyLogBeingTruncated reports whether a goroutine is inside Log.TruncateTo.
+func isAnyLogBeingTruncated() bool {
+	for size := 1 << 20; ; size *= 2 {
+		stacks := make([]byte, size)
+		if n := runtime.Stack(stacks, true); n < size {
+			return bytes.Contains(stacks[:n], []byte("storage.(*Log).TruncateTo("))
 		}
 	}
 }

@@ -214,11 +214,11 @@ func (w *world) snapshot(n *node) {
 	if l == nil || l.mayFailDisk {
 		return
 	}
-	take := l.replayer.WriteSnapshot
+	take := l.host.Metadata.Replayer.WriteSnapshot
 	if l.member != nil {
 		take = l.member.TakeSnapshot
 	}
-	if l.replayer.Image().Offset() < 0 {
+	if l.host.Metadata.Replayer.Image().Offset() < 0 {
 		return
 	}
 	if err := take(l.ctx); err != nil && !errors.Is(err, replay.ErrBehind) && !errors.Is(err, replay.ErrOpenTransaction) {

@@ -152,7 +152,7 @@ func (s *serverRun) open(l *life, shared *host.Node) error {
 		run: s, life: l, shared: shared, process: s.host(l.n.id).Start(),
 		guard: access.New(access.Config{
 			Authorizer: auth.Authorizer{SuperUsers: []string{server.Anonymous, "User:" + superUser}},
-			Image:      l.replayer.Image, Loaded: loaded, Log: shared.Log,
+			Image:      l.host.Metadata.Replayer.Image, Loaded: loaded, Log: shared.Log,
 		}),
 		memory:      map[protocol.ListenerKind]*server.Memory{},
 		connections: map[protocol.ListenerKind]*server.Connections{},
@@ -174,7 +174,7 @@ func (s *serverRun) open(l *life, shared *host.Node) error {
 	shared.Listeners, shared.CaughtUp = sn, sync.OnceFunc(func() { close(loaded) })
 	shared.Simulated.Network = sn.process.Dial
 	shared.Turns = turns.New(1, sn.awaitRound)
-	l.replayer.Subscribe(shared.Quotas)
+	l.host.Metadata.Replayer.Subscribe(shared.Quotas)
 	s.nodes[l.n.id].Store(sn)
 	return sn.serveController()
 }
@@ -191,7 +191,7 @@ func (sn *serverNode) serveController() error {
 	const kind = protocol.ControllerListener
 	l := sn.life
 	apis := maps.Clone(l.apis[kind])
-	apis[int16(kmsg.ApiVersions)] = api.ApiVersions(api.Env{Kind: kind, ClusterID: sn.shared.ClusterID, NodeID: l.n.id, Image: l.replayer.Image})
+	apis[int16(kmsg.ApiVersions)] = api.ApiVersions(api.Env{Kind: kind, ClusterID: sn.shared.ClusterID, NodeID: l.n.id, Image: l.host.Metadata.Replayer.Image})
 	cfg := sn.ServerConfig(config.Listener{Name: listenerName(kind)}, kind)
 	cfg.Preface, cfg.Handover, cfg.AdmitHandover = []byte(raftlog.Preface), sn.echo, sn.guard.AdmitRaft
 	srv, err := server.New(cfg, sn.protect(kind, slices.Collect(maps.Values(apis))), sn.shared.Log)
