@@ -51,7 +51,7 @@ func TestFlushSavesTheEpochsThatAStartHasRebuilt(t *testing.T) {
 	want := string(checkpoint.FormatEpochs(r.Epochs()))
 	r.reopenWithStaleEpochs()
 	check(t, r.Flush(replicaEnd))
-	got := readFile(t, r.mem.Crash(nil), filepath.Join(r.Path(), checkpoint.EpochsFile))
+	got := readFile(t, r.mem, filepath.Join(r.Path(), checkpoint.EpochsFile))
 	expectEqual(t, "the checkpoint", string(got), want)
 }
 
