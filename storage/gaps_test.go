@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -213,5 +214,23 @@ func TestSecondRecoveryKeepsTheFirstOnesFiles(t *testing.T) {
 	}
 	if first := readFile(t, r.mem, r.file(0, fmt.Sprint(".log.", 9*replicaBatchBytes, ".corrupt"))); !bytes.Equal(first, kept[0]) || bytes.Equal(first, kept[1]) {
 		t.Fatal("the first copy was replaced")
+	}
+}
+
+// A segment that ends early and has no indexes looks like the result of a power loss, unless the recovery point is above it.
+func TestCrashDuringARepairTruncatesNothingAfterASuspectedGap(t *testing.T) {
+	source := fullReplica(t, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19)
+	for cut, isDone := 1, false; !isDone && !t.Failed(); cut++ {
+		r := fullReplica(t)
+		r.flip(5, 100, 1)
+		check(t, segment.RemoveFiles(r.mem, r.Path(), 10))
+		check(t, r.owner.writeCheckpoint(checkpoint.RecoveryPointFile, map[protocol.TopicPartition]int64{tp("t", 0): 8}))
+		r.open(r.mem.Kill())
+		r.scrub()
+		r.mem.CutPowerAt(r.mem.Ops() + cut)
+		isDone = r.repair(source) == nil
+
+		r.open(r.mem.Kill())
+		expectEqual(t, fmt.Sprint("the log end offset after a crash at step ", cut), r.LEO(), replicaEnd)
 	}
 }
