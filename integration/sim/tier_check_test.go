@@ -368,7 +368,9 @@ func (s *tiers) unsettled() string {
 			for name := range m.Names() {
 				needed[prefix+name] = true
 			}
-			for epoch := m.ID.Epoch; epoch <= s.lastClaimedEpoch(topic, p, m); epoch++ {
+			// A leader can end between its claim and its commit. Only a later commit removes that empty object, and a
+			// leader without a segment to upload commits nothing.
+			for epoch := m.ID.Epoch; epoch <= max(m.ID.Epoch, p.LeaderEpoch-1); epoch++ {
 				for _, o := range s.list(fmt.Sprintf("%swriters/%d.", prefix, epoch)) {
 					needed[o.Key] = true
 				}
@@ -438,14 +440,4 @@ func (s *tiers) readOn(a *actor, topic *metadata.Topic, partition int32, positio
 		return fmt.Sprintf("read %s-%d: %v", topic.Name, partition, err)
 	}
 	return ""
-}
-
-// lastClaimedEpoch returns the last leader epoch of which an empty claim may stay. A leader can end between its claim and
-// its commit, and if the load has turned tiering off, no later leader commits anything.
-func (s *tiers) lastClaimedEpoch(topic *metadata.Topic, p *metadata.Partition, m *remote.Manifest) protocol.LeaderEpoch {
-	resource := metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name}
-	if isEnabled, _ := s.w.check.newest.Config(resource, "remote.storage.enable"); isEnabled == "true" {
-		return m.ID.Epoch
-	}
-	return max(m.ID.Epoch, p.LeaderEpoch-1)
 }
