@@ -147,7 +147,9 @@ type flushWork struct {
 	postponed bool
 	lost      *segment.Tails
 	// sealed are the segments whose index files were completed, even if the rest was postponed.
-	sealed []*segment.Segment
+	// hasSavedEpochs says the same of the leader epochs.
+	sealed         []*segment.Segment
+	hasSavedEpochs bool
 }
 
 func (w *flushWork) release() {
@@ -195,9 +197,6 @@ func (l *Log) flushWorkLocked(upTo int64, active bool) (*flushWork, error) {
 		}
 	}
 	l.dirDirty = false
-	if w.hasEpochs {
-		l.epochs.Saved = w.epochs
-	}
 	return w, nil
 }
 
@@ -273,7 +272,7 @@ func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
 		if err := durable.WriteFile(fsys, filepath.Join(w.path, checkpoint.EpochsFile), checkpoint.FormatEpochs(w.epochs)); err != nil {
 			return fmt.Errorf("write %s in %s: %w", checkpoint.EpochsFile, w.path, err)
 		}
-		w.dir = true
+		w.dir, w.hasSavedEpochs = true, true
 	}
 	if w.point != nil {
 		return w.writeResumePoint(fsys)
@@ -329,10 +328,10 @@ func (l *Log) flushedLocked(w *flushWork) {
 		s.MarkSealed()
 	}
 	l.raiseRecoveryPointLocked(w.to)
+	if w.hasSavedEpochs {
+		l.epochs.Saved = w.epochs
+	}
 	if w.postponed {
-		if w.hasEpochs {
-			l.epochs.Saved = checkpoint.UnreadableEpochs
-		}
 		return
 	}
 	if p := w.point; p != nil {

@@ -81,6 +81,11 @@ func TestOffloadOnAFullVolumeKeepsACorrectEpochCheckpoint(t *testing.T) {
 	want := r.Epochs()
 	check(t, r.Flush(replicaEnd))
 	check(t, r.Roll())
+	next := replicaBatch(t, replicaEnd)
+	next.SetLeaderEpoch(20) // The checkpoint lacks only this epoch, which stays local.
+	_, err := r.AppendAsFollower(next)
+	check(t, err)
+	want = append(want, EpochEntry{Epoch: 20, Start: replicaEnd})
 	r.refuseNewFiles(checkpoint.EpochsFile, ".snapshot")
 	r.offloadAndCrash()
 	r.expectEpochs(want)
