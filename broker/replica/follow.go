@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -120,21 +121,13 @@ func (at Position) showsBacklog(size int) bool {
 func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWatermark, leaderLogStart int64) error {
 	p.following.matchedIn = at.LeaderEpoch
 	p.leading.acknowledgedTo, p.leading.recoveredTo = 0, 0 // The leader has every record of this log.
+	var appendErr error
 	if len(batches) > 0 {
 		if err := p.alignLocked(at, batches, leaderLogStart); err != nil {
 			return err
 		}
-		pending := p.writes.begin()
-		_, err := p.log.AppendAsFollower(batches)
-		pending.Add(-1)
-		p.following.appendFailed = err != nil
-		if err != nil {
-			return fmt.Errorf("append to %s: %w", p.tp, err)
-		}
-		p.traffic.Add(ReplicatedIn, int64(len(batches)))
-		if slices.Contains(p.state.AddingReplicas, p.local) {
-			p.traffic.Add(ReassignedIn, int64(len(batches)))
-		}
+		// The rest of the response applies even if the volume is full, because the leader's log start offset can free it.
+		appendErr = p.appendBatchesLocked(batches)
 	}
 	// A follower's high watermark cannot exceed its LEO.
 	leo := p.log.LEO()
@@ -147,7 +140,23 @@ func (p *Partition) appendFetchedLocked(at Position, batches []byte, highWaterma
 		}
 	}
 	p.assertHighWatermarkLocked()
-	return p.adoptStartLocked(leaderLogStart)
+	startErr := p.adoptStartLocked(leaderLogStart)
+	return cmp.Or(appendErr, startErr)
+}
+
+func (p *Partition) appendBatchesLocked(batches []byte) error {
+	pending := p.writes.begin()
+	_, err := p.log.AppendAsFollower(batches)
+	pending.Add(-1)
+	p.following.appendFailed = err != nil
+	if err != nil {
+		return fmt.Errorf("append to %s: %w", p.tp, err)
+	}
+	p.traffic.Add(ReplicatedIn, int64(len(batches)))
+	if slices.Contains(p.state.AddingReplicas, p.local) {
+		p.traffic.Add(ReassignedIn, int64(len(batches)))
+	}
+	return nil
 }
 
 // Truncate removes the records that the leader lacks. epoch and end are the diverging epoch of the

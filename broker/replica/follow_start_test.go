@@ -1,10 +1,13 @@
 package replica
 
 import (
+	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/metadata/record"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 func TestEmptyFollowerBeginsWhereTheResponseDoes(t *testing.T) {
@@ -20,6 +23,25 @@ func TestEmptyFollowerBeginsWhereTheResponseDoes(t *testing.T) {
 				t.Errorf("the follower is at %+v", at)
 			}
 		})
+	}
+}
+
+func TestFollowerOnAFullVolumeAdoptsTheLeadersLogStartOffset(t *testing.T) {
+	h := newHosted(t)
+	h.elect(2, 2)
+	for offset := range int64(3) {
+		noError(t, h.p().AppendAsFollower(position(t, h.p()), placed(offset, 1), 0, 0))
+	}
+	h.mem().SetHook(func(op vfs.Op) error {
+		if op.Kind == "write" {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	err := h.p().AppendAsFollower(position(t, h.p()), placed(3, 1), 4, 2)
+	wantEqual(t, "the error code", protocol.CodeOf(err), protocol.ErrKafkaStorageError)
+	if at := position(t, h.p()); at.Offset != 3 || at.LogStartOffset != 2 || at.HighWatermark != 3 {
+		t.Errorf("the follower is at %+v", at)
 	}
 }
 
