@@ -414,20 +414,44 @@ func TestFollowerFreesAShortVolumeWithoutDeciding(t *testing.T) {
 }
 
 func TestTruncationDoesNotHideASegmentThatWasRemoved(t *testing.T) {
-	r := fullReplica(t)
-	closeStore(t, r.store, 1)
-	check(t, errors.Join(segment.RemoveFiles(r.mem, r.path, 10), durable.Remove(r.mem, r.file(10, segment.SnapshotSuffix))))
-	r.open(r.mem.Kill())
-	check(t, r.TruncateTo(19))
-	for i := 19; i < replicaEnd; i++ {
-		_, err := r.AppendAsFollower(replicaBatch(t, i))
-		check(t, err)
-	}
+	for name, triesRepair := range map[string]bool{"an append follows": false, "a repair finds no source": true} {
+		t.Run(name, func(t *testing.T) {
+			r := fullReplica(t)
+			closeStore(t, r.store, 1)
+			check(t, errors.Join(segment.RemoveFiles(r.mem, r.path, 10), durable.Remove(r.mem, r.file(10, segment.SnapshotSuffix))))
+			r.open(r.mem.Kill())
+			r.SetConfig(DefaultLogConfig()) // The segment has room for more batches.
+			check(t, r.TruncateTo(19))
+			if triesRepair {
+				check(t, r.repair())
+			}
+			for i := 19; i < replicaEnd; i++ {
+				_, err := r.AppendAsFollower(replicaBatch(t, i))
+				check(t, err)
+			}
 
+			r.open(r.mem.Kill())
+			r.scrub()
+			check(t, r.repair(fullReplica(t)))
+			r.expectIntact()
+		})
+	}
+}
+
+func TestSuspectedGapAcrossAnUnconfirmedStartWaitsForTheLeader(t *testing.T) {
+	r, source := fullReplica(t), fullReplica(t)
+	check(t, errors.Join(r.AdvanceLogStart(3), source.AdvanceLogStart(3)))
+	closeStore(t, r.store, 1)
+	r.edit(0, func(data []byte) []byte { return data[:2*replicaBatchBytes] })
+	check(t, segment.RemoveIndexFiles(r.mem, r.Path(), 0))
 	r.open(r.mem.Kill())
 	r.scrub()
-	check(t, r.repair(fullReplica(t)))
-	r.expectIntact()
+	r.start.unconfirmed = true
+	if err := r.repair(source); !errors.Is(err, errUnsettledStart) {
+		t.Errorf("the first repair: %v", err)
+	}
+	check(t, errors.Join(r.compareStart(3), r.repair(source)))
+	expectEqual(t, "the number of records", len(values(t, r.Log, 3)), replicaEnd-3)
 }
 
 func TestTruncationKeepsACopyFromTheDamageOn(t *testing.T) {

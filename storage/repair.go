@@ -195,11 +195,11 @@ func (r *repair) fetchPatches(ctx context.Context, sources []Source) (missing er
 		switch {
 		case bad.Suspected && sourceHasBatches:
 			r.confirm(bad)
-		case err == nil, ctx.Err() != nil:
+		case err == nil, ctx.Err() != nil, errors.Is(err, errUnsettledStart):
 		case bad.Suspected:
-			r.dismiss(bad, err)
+			missing = cmp.Or(missing, r.dismiss(bad, err))
 			continue
-		case r.discardAll && !lacksRoom(err) && !errors.Is(err, errUnsettledStart):
+		case r.discardAll && !lacksRoom(err):
 			p = patch{Range: bad, at: r.staged.size, after: bad.From, discarded: []DamagedRange{{From: bad.From, To: bad.To}}}
 			err = r.discard(&p, p.To)
 		}
@@ -228,8 +228,14 @@ func (r *repair) confirm(bad damage.Range) {
 }
 
 // dismiss makes a suspected range readable again. The next scrub asks anew.
-func (r *repair) dismiss(bad damage.Range, cause error) {
+func (r *repair) dismiss(bad damage.Range, cause error) error {
 	l := r.log
+	// A scrub suspects a gap only at the end of a segment, so no append may follow it there.
+	if cause != errHarmless && bad.Start == r.scan.End && !r.sealed {
+		if err := r.closeSegment(); err != nil {
+			return err
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if cause != errHarmless {
@@ -238,6 +244,7 @@ func (r *repair) dismiss(bad damage.Range, cause error) {
 	l.damage.ranges[r.segment] = slices.DeleteFunc(slices.Clone(l.damage.ranges[r.segment]), func(other damage.Range) bool {
 		return other == bad
 	})
+	return nil
 }
 
 // rewrite copies the segment with its patches, scans the copy and installs it.

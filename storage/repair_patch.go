@@ -89,7 +89,7 @@ func (r *repair) fetchPatch(ctx context.Context, bad damage.Range, sources []Sou
 			err = failure
 		}
 	}
-	if from < r.log.LocalLogStartOffset() && !bad.Suspected {
+	if from < r.log.LocalLogStartOffset() && err != errHarmless {
 		err = fmt.Errorf("%w: %w", errUnsettledStart, err)
 	}
 	return p, err
@@ -115,6 +115,9 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 		}
 		before := p.next
 		data, err := sources[i].Fetch(ctx, p.next)
+		if err == nil && r.beginsUnknownEpoch(p, data) {
+			err = r.checkPrecedingBatch(ctx, p, sources[i])
+		}
 		if err == nil {
 			if err = r.stage(p, data); lacksRoom(err) {
 				return err
@@ -146,6 +149,37 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 		return nil
 	}
 	return r.pad(p, p.To)
+}
+
+// beginsUnknownEpoch reports whether a patch would begin with a later leader epoch than the log has for that offset.
+// No batch of such a patch shows that the source has the same records before it.
+func (r *repair) beginsUnknownEpoch(p *patch, data []byte) bool {
+	b, _, err := batch.NextStored(data)
+	if err != nil || p.hasFetched || b.BaseOffset() >= p.To {
+		return false
+	}
+	epoch, known := protocol.LeaderEpoch(b.LeaderEpoch()), r.log.EpochFor(b.LastOffset())
+	return known >= 0 && epoch > known && epoch != r.log.EpochFor(p.To)
+}
+
+// checkPrecedingBatch fails if the log has diverged from a source before a range (KIP-101). If the log learned the
+// source's epoch for the range, no leader would tell it to truncate. A compacted source may no longer have that batch,
+// but then the repair waits until this log has caught up with the leader.
+func (r *repair) checkPrecedingBatch(ctx context.Context, p *patch, source Source) error {
+	offset := p.From - 1
+	own := r.log.EpochFor(offset)
+	if offset < r.log.LocalLogStartOffset() || own < 0 {
+		return nil
+	}
+	data, err := source.Fetch(ctx, offset)
+	if err != nil {
+		return err
+	}
+	b, _, err := batch.NextStored(data)
+	if err == nil && b.BaseOffset() <= offset && b.LeaderEpoch() != int32(own) {
+		err = fmt.Errorf("this log has diverged: offset %d has leader epoch %d here, and %d in the other replica", offset, own, b.LeaderEpoch())
+	}
+	return err
 }
 
 // givenUpEnd returns the offset at which a patch continues if an operator has given up its next offset.
