@@ -104,3 +104,16 @@ func TestPowerLossStillCutsACompactedLogAtItsGap(t *testing.T) {
 		t.Fatalf("the log ends at %d, incomplete %t; want an incomplete log that ends at 8", r.LEO(), r.Incomplete())
 	}
 }
+
+func TestPowerLossCutsALogAboveWhatItsCleanerHasReached(t *testing.T) {
+	r := fullReplica(t, 3) // The first segment shows that the log was compacted.
+	r.edit(10, func([]byte) []byte { return nil })
+	r.removeFiles("index", ".snapshot")
+	check(t, writeFile(r.mem, "/d/"+checkpoint.RecoveryPointFile, []byte("0\n0\n")))
+	check(t, writeFile(r.mem, "/d/"+checkpoint.CleanerFile, []byte("0\n1\nt 0 10\n")))
+	check(t, writeFile(r.mem, "/d/"+sidefile.Boot.Name, []byte(`{"bootId":"earlier","brokerEpoch":1}`)))
+	r.open(r.mem.Kill())
+	if r.LEO() != 10 || !r.Incomplete() {
+		t.Fatalf("the log ends at %d, incomplete %t; want an incomplete log that ends at 10", r.LEO(), r.Incomplete())
+	}
+}

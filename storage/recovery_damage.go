@@ -57,7 +57,7 @@ func (l *Log) mayHaveCleanerGapsLocked(unindexed []*segment.Segment) (bool, erro
 		return false, nil
 	case h.recoveryPointsLost, h.foreign && l.cfg.Compaction.Enabled:
 		return true, nil
-	case h.foreign, l.opts.RecoveryPoint == 0:
+	case h.foreign, l.opts.RecoveryPoint == 0 && h.firstDirty == 0: // No checkpoint knows a replica that was copied here.
 		return l.showsCompactionLocked(unindexed)
 	}
 	return false, nil
