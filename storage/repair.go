@@ -387,7 +387,7 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 		}
 		l.epochs.TruncateFromStart(l.decidedStartLocked())
 	}
-	if base, isDue := r.rederivesFromLocked(fresh); isDue {
+	if base, isDue := r.rederivesFromLocked(fresh, hasLearnedEpochs); isDue {
 		return l.rederiveLocked(base)
 	}
 	// A patch can have aborted records that the cleaner had dropped from the transaction indexes.
@@ -398,10 +398,11 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 
 // rederivesFromLocked returns the segment from which the producer state must be derived anew, if there is one. After a
 // discard, that waits for the remaining damage, because a replay would lose what is known of its markers.
-func (r *repair) rederivesFromLocked(fresh *segment.Segment) (base int64, isDue bool) {
+// A patch of another leader epoch can have replaced the batches of a diverged end with those of other producers.
+func (r *repair) rederivesFromLocked(fresh *segment.Segment, hasLearnedEpochs bool) (base int64, isDue bool) {
 	d := &r.log.damage
 	hasDiscarded := slices.ContainsFunc(r.patches, func(p patch) bool { return len(p.discarded) > 0 })
-	if hasDiscarded || (fresh.Base < d.replayedTo && d.replayedFrom < fresh.Next) {
+	if hasDiscarded || hasLearnedEpochs || (fresh.Base < d.replayedTo && d.replayedFrom < fresh.Next) {
 		d.outdated = append(d.outdated, fresh.Base)
 	}
 	mayWait := r.hadAllAborts && !slices.ContainsFunc(r.patches, func(p patch) bool { return p.hasFetched })

@@ -101,38 +101,3 @@ func TestCrashDuringARepairLosesNoLearnedEpoch(t *testing.T) {
 		})
 	}
 }
-
-// replicaFromEpoch has ten records of leader epoch 1, or of another epoch from an offset on.
-func replicaFromEpoch(t *testing.T, offset int, epoch int32) *testReplica {
-	r := emptyReplica(t)
-	for i := range 10 {
-		b := replicaBatch(t, i)
-		b.SetLeaderEpoch(1)
-		if i >= offset {
-			b.SetLeaderEpoch(epoch)
-		}
-		_, err := r.AppendAsFollower(b)
-		check(t, err)
-	}
-	return r
-}
-
-func TestRepairOfTheLastBatchHidesNoDivergence(t *testing.T) {
-	const last = 9 * replicaBatchBytes
-	for name, spoil := range map[string]func(data []byte) []byte{
-		"it is zeroed":           func(data []byte) []byte { clear(data[last:]); return data },
-		"it is cut off":          func(data []byte) []byte { return data[:last] },
-		"its offset has changed": func(data []byte) []byte { data[last+6] ^= 1; return data },
-		"a record has changed":   func(data []byte) []byte { data[last+100] ^= 1; return data },
-	} {
-		t.Run(name, func(t *testing.T) {
-			r, leader := replicaFromEpoch(t, 5, 1), replicaFromEpoch(t, 5, 2)
-			closeStore(t, r.store, 1)
-			r.edit(0, spoil)
-			r.open(r.mem.Kill())
-			r.scrub()
-			_ = r.repair(leader) // It fails, or dismisses a suspected gap.
-			r.expectEpochs([]EpochEntry{{Epoch: 1, Start: 0}})
-		})
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -162,11 +163,15 @@ func (r *repair) beginsUnknownEpoch(p *patch, data []byte) bool {
 	return known >= 0 && epoch > known && epoch != r.log.EpochFor(p.To)
 }
 
-// checkPrecedingBatch fails if the log has diverged from a source before a range (KIP-101). If the log learned the
-// source's epoch for the range, no leader would tell it to truncate. A compacted source may no longer have that batch,
-// but then the repair waits until this log has caught up with the leader.
+// checkPrecedingBatch fails if the log may have diverged from a source before a range (KIP-101). If the log learned the
+// source's epoch for the range, no leader would tell it to truncate.
 func (r *repair) checkPrecedingBatch(ctx context.Context, p *patch, source Source) error {
 	offset := p.From - 1
+	for _, d := range slices.Backward(r.log.Damage()) { // The log's epochs for a damaged range may be a guess.
+		if !d.Suspected && d.From <= offset && offset < d.To {
+			offset = d.From - 1
+		}
+	}
 	own := r.log.EpochFor(offset)
 	if offset < r.log.LocalLogStartOffset() || own < 0 {
 		return nil
@@ -176,10 +181,15 @@ func (r *repair) checkPrecedingBatch(ctx context.Context, p *patch, source Sourc
 		return err
 	}
 	b, _, err := batch.NextStored(data)
-	if err == nil && b.BaseOffset() <= offset && b.LeaderEpoch() != int32(own) {
-		err = fmt.Errorf("this log has diverged: offset %d has leader epoch %d here, and %d in the other replica", offset, own, b.LeaderEpoch())
+	if err != nil || b.LeaderEpoch() == int32(own) {
+		return err
 	}
-	return err
+	// The source's cleaner may have removed that batch. Such a repair waits until this log has caught up with the leader.
+	if b.BaseOffset() > offset && r.log.Config().Compaction.Enabled {
+		return nil
+	}
+	return fmt.Errorf("this log may have diverged: offset %d has leader epoch %d here, and the other replica's offset %d has %d",
+		offset, own, max(offset, b.BaseOffset()), b.LeaderEpoch())
 }
 
 // givenUpEnd returns the offset at which a patch continues if an operator has given up its next offset.
