@@ -125,8 +125,10 @@ type LogOptions struct {
 
 	// saveStarts replaces SaveLogStart in a Store.
 	saveStarts func(logStarts) error
-	ageClock   *func() time.Time // Store.ageClock, which is set after the logs are opened
-	retainSoon func()
+	// saveRecoveryPoints writes the checkpoint of the log's directory. It is nil outside a Store.
+	saveRecoveryPoints func() error
+	ageClock           *func() time.Time // Store.ageClock, which is set after the logs are opened
+	retainSoon         func()
 	// recordedStart is the log start offset in klamm's copy of the checkpoint, or nil without one.
 	recordedStart *recordedStart
 

@@ -327,8 +327,7 @@ func (r *repair) install(out *scratch, fresh *segment.Segment, left findings) er
 	if !current {
 		return errChanged
 	}
-	// Without its indexes, only the recovery point shows a start that a gap at the segment's end is no lost write.
-	if err := r.store.checkpointRecoveryPoints(l.owner); err != nil {
+	if err := r.saveRecoveryPoint(); err != nil {
 		return err
 	}
 	if err := errors.Join(r.store.checkpointCleaner(l.owner), l.saveDamage(math.MaxInt64), r.keepDiscarded()); err != nil {

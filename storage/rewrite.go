@@ -31,6 +31,15 @@ func (in *inspection) closeSegment() (err error) {
 	return l.Flush(math.MaxInt64)
 }
 
+// saveRecoveryPoint must precede the removal of the segment's indexes. Without them, only the recovery point shows a
+// start that a gap at the segment's end is no lost write.
+func (in *inspection) saveRecoveryPoint() error {
+	if save := in.log.opts.saveRecoveryPoints; save != nil {
+		return save()
+	}
+	return nil
+}
+
 // index syncs and scans the replacement of the segment, which begins at base.
 func (in *inspection) index(out *scratch, base int64) (*segment.Segment, findings, error) {
 	if err := out.file.Sync(); err != nil {

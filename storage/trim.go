@@ -176,6 +176,9 @@ func (t *trim) replace() error {
 	fresh.Aborted = slices.DeleteFunc(aborted, func(a producer.AbortedTxn) bool { return a.LastOffset >= t.scan.To })
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
+	if err := t.saveRecoveryPoint(); err != nil && !isFull(err) {
+		return err
+	}
 	if err := t.expireBelow(fresh.Base); err != nil {
 		return err
 	}

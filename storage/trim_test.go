@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
 	"github.com/klamm/klamm/storage/internal/cleaner"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -137,5 +139,36 @@ func TestRetentionDuringASwapOfSegmentsWithoutTimestamps(t *testing.T) {
 	}
 	if _, ran, err := l.clean(t.Context(), l.LEO, newCompactedLog(t).resources()); err != nil || !ran || l.LogStartOffset() != 0 {
 		t.Fatalf("ran %t, log start offset %d: %v", ran, l.LogStartOffset(), err)
+	}
+}
+
+func TestCrashDuringATrimTruncatesNothingAfterAGap(t *testing.T) {
+	const end = 24
+	for cut, isDone := 1, false; !isDone && !t.Failed(); cut++ {
+		r, cfg := emptyReplica(t), DefaultLogConfig()
+		r.SetConfig(cfg)
+		for offset := range end {
+			if offset == 20 || offset == 22 {
+				check(t, r.Roll())
+			}
+			appendTest(t, r.Log, produced{size: 100_000, timestamp: testNow.UnixMilli()}.build(t), 1)
+		}
+		check(t, r.Flush(end))
+		check(t, segment.RemoveFiles(r.mem, r.Path(), 20))
+		check(t, r.owner.writeCheckpoint(checkpoint.RecoveryPointFile, map[protocol.TopicPartition]int64{tp("t", 0): 8}))
+		r.open(r.mem.Kill())
+		r.scrub()
+		check(t, r.repair()) // Without a source, it dismisses the gap.
+
+		cfg.RetentionBytes = 450_000
+		r.SetConfig(cfg)
+		r.mem.SetVolume(r.Size() + mib)
+		r.owner.space.exhausted.Store(new(time.Now().Add(time.Hour)))
+		r.mem.CutPowerAt(r.mem.Ops() + cut)
+		_, err := r.Retain(end)
+		isDone = err == nil
+
+		r.open(r.mem.Kill())
+		expectEqual(t, fmt.Sprint("the log end offset after a crash at step ", cut), r.LEO(), end)
 	}
 }
