@@ -151,7 +151,17 @@ func (r *diskErrorRun) awaitRepairedFiles() {
 	// A replica that was reassigned can still return from its stray directory, with its damage.
 	maps.DeleteFunc(n.damaged, func(tp protocol.TopicPartition, _ bool) bool {
 		topic, _ := r.check.newestImage().Topic(tp.Topic)
-		return r.check.log(n.id, topic, tp.Partition) != nil
+		return r.check.log(n.id, topic, tp.Partition) != nil && !n.hasStrayOf(tp)
+	})
+}
+
+func (n *node) hasStrayOf(tp protocol.TopicPartition) bool {
+	return slices.ContainsFunc(n.logDirs(), func(dir string) bool {
+		entries, err := n.fs.ReadDir(dir)
+		n.must(err)
+		return slices.ContainsFunc(entries, func(e vfs.Entry) bool {
+			return strings.HasPrefix(e.Name, tp.String()+".") && strings.HasSuffix(e.Name, "-stray")
+		})
 	})
 }
 
