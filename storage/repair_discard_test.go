@@ -131,6 +131,31 @@ func TestDiscardKeepsTheOutcomesOfIntactRecords(t *testing.T) {
 	}
 }
 
+func TestDiscardAddsNoMarkerToTransactionsThatIntactMarkersAbort(t *testing.T) {
+	r := emptyReplica(t)
+	write := func(b batch.Batch) {
+		b.SetBaseOffset(r.LEO())
+		_, err := r.AppendAsFollower(b)
+		check(t, err)
+	}
+	write(produced{value: "aborted", producer: &batch.Producer{ID: 1000}, txn: true}.build(t))
+	write(produced{value: "aborted", producer: &batch.Producer{ID: 1001}, txn: true}.build(t))
+	damagedStart := r.Size()
+	write(record(t, "damaged"))
+	write(record(t, "damaged"))
+	damagedEnd := r.Size()
+	write(marker(t, 1000, 0, 0, true))
+	write(marker(t, 1001, 0, 0, true))
+	r.restartSpoiled(func(data []byte) []byte { clear(data[damagedStart:damagedEnd]); return data })
+
+	_, err := r.store.RepairOrDiscard(t.Context(), r.Log, nil, r.Damage())
+	check(t, err)
+	replacement, err := r.Fetch(t.Context(), 2)
+	check(t, err)
+	expectEqual(t, "whether a marker replaces the records", batch.Batch(replacement).IsControl(), false)
+	expectEqual(t, "the number of committed records", len(r.committed()), 0)
+}
+
 func TestDiscardOfAMissingSegmentCommitsNothing(t *testing.T) {
 	for seed := range uint64(50) {
 		r := emptyReplica(t)

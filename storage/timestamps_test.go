@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -76,6 +77,16 @@ func TestTimestampsOfNothing(t *testing.T) {
 		appendTest(t, l, produced{timestamp: -1, value: "x"}.build(t), 0)
 	}
 	check(t, l.Close())
+}
+
+func TestClosedLogRefusesLookupsByTime(t *testing.T) {
+	l := openTest(t, vfs.NewMem(), "/t-0", smallOptions())
+	appendTest(t, l, produced{timestamp: 100, value: "x"}.build(t), 0)
+	check(t, l.Close())
+	// The timestamp is above those of the log, so that no segment is read.
+	if got, ok, err := l.OffsetForTimestamp(200); !errors.Is(err, errClosed) {
+		t.Errorf("found %+v, %t, %v", got, ok, err)
+	}
 }
 
 // A time that lies in records which do not decompress is damage of the content,

@@ -16,11 +16,11 @@ import (
 // obedient is a machine whose events are the outcomes that it returns. It replies "done" to each call.
 type obedient struct {
 	replayed []Record
-	released bool
+	releases int
 }
 
 func (m *obedient) Replay(r Record) { m.replayed = append(m.replayed, r) }
-func (m *obedient) Release()        { m.released = true }
+func (m *obedient) Release()        { m.releases++ }
 
 func (m *obedient) Loaded(time.Time) Outcome {
 	return Outcome{Timers: []Timer{{Key: "loaded", After: time.Hour, Event: Outcome{Records: []Record{one("loaded")}}}}}
@@ -90,10 +90,21 @@ func TestMachineSeesTheSameRecordsAfterAnAppendAndAfterALoad(t *testing.T) {
 		if appended, loaded := fmt.Sprintf("%+v", first.replayed), fmt.Sprintf("%+v", w.machine.replayed); appended != loaded {
 			t.Errorf("appended\n%s\nbut loaded\n%s", appended, loaded)
 		}
-		if !first.released || w.machine.released || w.loads != 3 {
-			t.Errorf("released: the old machine %t, the new one %t; %d loads", first.released, w.machine.released, w.loads)
+		if first.releases != 1 || w.machine.releases != 0 || w.loads != 3 {
+			t.Errorf("%d releases of the old machine, %d of the new machine, and %d loads", first.releases, w.machine.releases, w.loads)
 		}
 	})
+}
+
+// A shard releases its machine after a failed load, and again when it ends.
+func TestMachineIsReleasedOnce(t *testing.T) {
+	machine := &obedient{}
+	s := &shard{machine: machine}
+	s.releaseMachine()
+	s.releaseMachine()
+	if machine.releases != 1 {
+		t.Errorf("the machine was released %d times", machine.releases)
+	}
 }
 
 func TestAppliedRecordsAreReplayedOnlyByALoad(t *testing.T) {
@@ -168,14 +179,14 @@ func TestShardEndsWithItsTopicAndWithTheCoordinator(t *testing.T) {
 	withObedientMachine(t, func(t *testing.T, w *obedientWorld) {
 		w.apply(&record.RemoveTopic{TopicID: stateID})
 		synctest.Wait()
-		if !w.machine.released {
+		if w.machine.releases != 1 {
 			t.Error("the shard of a deleted topic still runs")
 		}
 		w.topic(1)
 		synctest.Wait()
 		w.expect(Outcome{}, "done")
 		w.end()
-		if !w.machine.released {
+		if w.machine.releases != 1 {
 			t.Error("Run has returned before its shard")
 		}
 		w.lead(1)

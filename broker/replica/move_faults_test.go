@@ -104,3 +104,17 @@ func TestMovedLogKeepsItsRemoteRecordsAndTakesNewConfigs(t *testing.T) {
 	wantEqual(t, "the offsets", [3]int64{moved.LogStartOffset(), moved.LocalLogStartOffset(), moved.LEO()}, [3]int64{0, 6, 8})
 	wantEqual(t, "tiered", moved.Config().Tiered, true)
 }
+
+func TestMoveOfAReplicaThatHasGoneReplacesNothing(t *testing.T) {
+	for _, role := range []role{roleNone, roleDeleted} {
+		mv := &move{}
+		p := &Partition{role: role, move: mv}
+		copied, err := p.finishMove(mv, nil, func() error {
+			t.Errorf("the log is replaced in the role %v", role)
+			return nil
+		})
+		if copied != 0 || err != nil {
+			t.Errorf("in the role %v, %d bytes are copied: %v", role, copied, err)
+		}
+	}
+}

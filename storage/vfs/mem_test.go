@@ -206,3 +206,17 @@ func TestSameBehaviour(t *testing.T) {
 		})
 	}
 }
+
+func TestSimulatedVolumeContainsOnlyExistingPaths(t *testing.T) {
+	mem := NewMem()
+	if err := mem.Mkdir("/d"); err != nil {
+		t.Fatal(err)
+	}
+	volume, err := mem.OpenVolume("/d")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !volume.Contains("/d") || volume.Contains("/d/missing") {
+		t.Errorf("it contains the directory: %t; a missing file: %t", volume.Contains("/d"), volume.Contains("/d/missing"))
+	}
+}

@@ -85,6 +85,13 @@ func (s *mirroredScript) mustStand(standing mirrorgroups.Standing, sourceOffset 
 	}
 }
 
+func TestShareMemberOfAnotherTopicLeavesACopiedStartOffsetToTheMirror(t *testing.T) {
+	s := newMirroredScript(t, true)
+	s.mustChange(mirrorgroups.Copy, mirrorgroups.Position{Offset: 100})
+	s.call(ShareHeartbeat{Request: &kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "a", SubscribedTopicNames: []string{"other"}}})
+	s.mustStand(mirrorgroups.Copied, 0)
+}
+
 func TestPositionRemembersWhereTheCopyStoodWhenItsGroupMoved(t *testing.T) {
 	for _, share := range []bool{false, true} {
 		t.Run(fmt.Sprint("share ", share), func(t *testing.T) {

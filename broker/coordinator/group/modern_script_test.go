@@ -106,7 +106,11 @@ func (s *script) runModern(a args, group string) bool {
 	case "list-shares":
 		s.call(ListShares{Group: group})
 	case "delete-shares":
-		s.call(DeleteShares{Group: group, Topics: []protocol.UUID{topicID(a.text("topic", ""), "")}})
+		event := DeleteShares{Group: group}
+		for _, name := range a.list("topic") {
+			event.Topics = append(event.Topics, topicID(name, ""))
+		}
+		s.call(event)
 	case "shares-deleted":
 		s.call(SharesDeleted{Group: group, Topics: []protocol.UUID{topicID(a.text("topic", ""), "")}})
 	case "explain":
