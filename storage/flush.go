@@ -147,7 +147,7 @@ type flushWork struct {
 	postponed bool
 	lost      *segment.Tails
 	// sealed are the segments whose index files were completed, even if the rest was postponed.
-	// hasSavedEpochs says the same of the leader epochs.
+	// hasSavedEpochs is set likewise once the leader epoch checkpoint is written.
 	sealed         []*segment.Segment
 	hasSavedEpochs bool
 }

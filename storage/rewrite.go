@@ -31,8 +31,8 @@ func (in *inspection) closeSegment() (err error) {
 	return l.Flush(math.MaxInt64)
 }
 
-// saveRecoveryPoint must precede the removal of the segment's indexes. Without them, only the recovery point shows a
-// start that a gap at the segment's end is no lost write.
+// saveRecoveryPoint must precede the removal of the segment's indexes. Without the indexes, recovery truncates the
+// log at a gap at the segment's end, unless the recovery point shows that the segment was synced.
 func (in *inspection) saveRecoveryPoint() error {
 	if save := in.log.opts.saveRecoveryPoints; save != nil {
 		return save()
