@@ -131,6 +131,8 @@ type repair struct {
 	staged       *scratch
 	patches      []patch
 	repaired     int
+	// hasLearnedEpochs is set if the patches have added leader epochs to the log.
+	hasLearnedEpochs bool
 	// unfinished is set if the segment is full, and more batches are missing after it.
 	unfinished bool
 	// earlierBase is set if the segment is empty, and its first batch begins before it does.
@@ -334,14 +336,14 @@ func (r *repair) install(out *scratch, fresh *segment.Segment, left findings) er
 		return err
 	}
 	// The epochs go first, because no later repair would learn them again after a crash.
-	hasLearned := r.learnEpochs()
-	if hasLearned {
+	r.hasLearnedEpochs = r.learnEpochs()
+	if r.hasLearnedEpochs {
 		if err := l.writeFailed(l.writeEpochs()); err != nil {
 			return err
 		}
 	}
 	l.mu.Lock()
-	err := r.replaceLocked(out, fresh, left, hasLearned)
+	err := r.replaceLocked(out, fresh, left)
 	if err != nil {
 		err = l.failLocked(fmt.Errorf("install repaired segment %d of %s: %w", fresh.Base, l.path, err))
 	}
@@ -367,7 +369,7 @@ func (r *repair) confirmPatchedLocked() {
 	r.log.damage.ranges[r.segment] = ranges
 }
 
-func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findings, hasLearnedEpochs bool) error {
+func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findings) error {
 	l := r.log
 	if err := segment.RemoveIndexFiles(l.fs, l.path, fresh.Base); err != nil {
 		return err
@@ -380,13 +382,13 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 	l.swaps.Add(1)
 	l.setDamageLocked(fresh, left)
 	l.noteReindexedLocked(fresh)
-	if hasLearnedEpochs {
+	if r.hasLearnedEpochs {
 		if err := l.prependEpochsLocked(); err != nil {
 			return err
 		}
 		l.epochs.TruncateFromStart(l.decidedStartLocked())
 	}
-	if base, isDue := r.rederivesFromLocked(fresh, hasLearnedEpochs); isDue {
+	if base, isDue := r.rederivesFromLocked(fresh); isDue {
 		return l.rederiveLocked(base)
 	}
 	// A patch can have aborted records that the cleaner had dropped from the transaction indexes.
@@ -398,10 +400,10 @@ func (r *repair) replaceLocked(out *scratch, fresh *segment.Segment, left findin
 // rederivesFromLocked returns the segment from which the producer state must be derived anew, if there is one. After a
 // discard, that waits for the remaining damage, because a replay would lose what is known of its markers.
 // A patch of another leader epoch can have replaced the batches of a diverged end with those of other producers.
-func (r *repair) rederivesFromLocked(fresh *segment.Segment, hasLearnedEpochs bool) (base int64, isDue bool) {
+func (r *repair) rederivesFromLocked(fresh *segment.Segment) (base int64, isDue bool) {
 	d := &r.log.damage
 	hasDiscarded := slices.ContainsFunc(r.patches, func(p patch) bool { return len(p.discarded) > 0 })
-	if hasDiscarded || hasLearnedEpochs || (fresh.Base < d.replayedTo && d.replayedFrom < fresh.Next) {
+	if hasDiscarded || r.hasLearnedEpochs || (fresh.Base < d.replayedTo && d.replayedFrom < fresh.Next) {
 		d.outdated = append(d.outdated, fresh.Base)
 	}
 	mayWait := r.hadAllAborts && !slices.ContainsFunc(r.patches, func(p patch) bool { return p.hasFetched })

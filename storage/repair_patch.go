@@ -156,11 +156,7 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 // No batch of such a patch shows that the source has the same records before it.
 func (r *repair) beginsUnknownEpoch(p *patch, data []byte) bool {
 	b, _, err := batch.NextStored(data)
-	if err != nil || p.hasFetched || b.BaseOffset() >= p.To {
-		return false
-	}
-	epoch, known := protocol.LeaderEpoch(b.LeaderEpoch()), r.log.EpochFor(b.LastOffset())
-	return known >= 0 && epoch > known && epoch != r.log.EpochFor(p.To)
+	return err == nil && !p.hasFetched && b.BaseOffset() < p.To && r.epochsAround(p, b).isNew()
 }
 
 // checkPrecedingBatch fails if the log may have diverged from a source before a range (KIP-101). If the log learned the
@@ -268,16 +264,30 @@ func (p *patch) noteGap(b batch.Batch) {
 	}
 }
 
+// batchEpochs holds the leader epoch of a source's batch, and the epochs that the log has around that batch.
+type batchEpochs struct {
+	epoch protocol.LeaderEpoch
+	// known is the log's epoch for the batch's offsets, and following is its epoch after the damaged range.
+	known, following protocol.LeaderEpoch
+}
+
+func (r *repair) epochsAround(p *patch, b batch.Batch) batchEpochs {
+	following := r.log.EpochFor(p.To)
+	if epochs := r.log.Epochs(); following < 0 && len(epochs) > 0 { // further missing segments follow
+		following = epochs[0].Epoch
+	}
+	return batchEpochs{epoch: protocol.LeaderEpoch(b.LeaderEpoch()), known: r.log.EpochFor(b.LastOffset()), following: following}
+}
+
+// isNew reports whether the batch has a later epoch than the log has for its offsets, other than the following epoch.
+func (e batchEpochs) isNew() bool { return e.known >= 0 && e.epoch > e.known && e.epoch != e.following }
+
 // hasEpoch reports whether a batch belongs to this log's history, which offset and leader
 // epoch identify. The epoch that follows the range may have begun in it. Of batches that are
 // missing or destroyed, the log may know no epochs but those around them.
 func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
-	epoch, known := b.LeaderEpoch(), int32(r.log.EpochFor(b.LastOffset()))
-	following := int32(r.log.EpochFor(p.To))
-	if epochs := r.log.Epochs(); following < 0 && len(epochs) > 0 { // further missing segments follow
-		following = int32(epochs[0].Epoch)
-	}
-	if epoch == known {
+	e := r.epochsAround(p, b)
+	if e.epoch == e.known {
 		return true
 	}
 	if p.Suspected && p.Start < p.End { // Only a batch of the known epoch can show that the suspected one is wrong.
@@ -285,10 +295,10 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	}
 	// A later epoch shows that the records after the range have diverged, and have yet to be truncated.
 	// If the log learned that epoch, it would take them for part of it, and hide the divergence.
-	precedesFollowing := epoch < following || p.To == r.log.LEO()
-	isUnknown := known < 0 && (following < 0 || precedesFollowing)
-	isBetween := !p.isContradicted && known == int32(r.log.EpochFor(p.To-1)) && known < epoch && precedesFollowing
-	return isUnknown || isBetween || epoch == -1 || epoch == following
+	precedesFollowing := e.epoch < e.following || p.To == r.log.LEO()
+	isUnknown := e.known < 0 && (e.following < 0 || precedesFollowing)
+	isBetween := e.isNew() && !p.isContradicted && e.known == r.log.EpochFor(p.To-1) && precedesFollowing
+	return isUnknown || isBetween || e.epoch == -1 || e.epoch == e.following
 }
 
 // pad extends a patch up to an offset with empty batches, one for each leader epoch, so that the

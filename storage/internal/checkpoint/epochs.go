@@ -38,7 +38,10 @@ var UnreadableEpochs = []EpochEntry{{undefined, undefined}}
 // Unsaved reports whether the file must be written. Epochs without records do not count,
 // because a start drops them.
 func (c *Epochs) Unsaved(leo int64) bool {
-	return !slices.Equal(recorded(c.Entries, leo), recorded(c.Saved, leo))
+	entries, saved := recorded(c.Entries, leo), recorded(c.Saved, leo)
+	// Every flush asks. After a save both slices share their memory, so the usual answer needs no comparison.
+	isShared := len(entries) == len(saved) && (len(saved) == 0 || &entries[0] == &saved[0])
+	return !isShared && !slices.Equal(entries, saved)
 }
 
 // recorded returns the entries that start below the log end offset.
