@@ -21,7 +21,7 @@ import (
 // functions put the controller and the metadata follower on raftlog/memlog instead.
 
 func (l *life) openController() error {
-	n := l.n
+	n, meta := l.n, l.host.Metadata
 	snapshots, err := snapshot.OpenStore(l.disk, metadataDir, n.w.log)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (l *life) openController() error {
 		ids = append(ids, c.id)
 	}
 	l.member = memlog.NewMember(memlog.Config{
-		NodeID: n.id, StateMachine: &machine{Replayer: l.host.Metadata.Replayer, n: n}, Snapshots: snapshots,
+		NodeID: n.id, StateMachine: &machine{Replayer: meta.Replayer, n: n}, Snapshots: snapshots,
 		FirstEntry: controller.FirstEntry(n.id, ids, nil), Disk: n.raft,
 	}, len(ids))
 	rng := l.rand()
@@ -66,16 +66,16 @@ func (l *life) openController() error {
 		}
 	}
 	log := proposals{l.member, n.w}
-	ctl := controller.New(cfg, log, l.host.Metadata.Replayer, n.w.log)
-	l.host.Metadata.Replayer.Subscribe(ctl)
+	ctl := controller.New(cfg, log, meta.Replayer, n.w.log)
+	meta.Replayer.Subscribe(ctl)
 	served := &controllerapi.MetadataLog{
-		ClusterID: n.w.clusterID, Log: l.host.Metadata.Log, FS: l.disk, Dir: metadataDir,
-		Leadership: l.member.Leadership, Grown: l.host.Metadata.Replayer.Grown, Endpoint: n.w.controllerEndpoint,
+		ClusterID: n.w.clusterID, Log: meta.Log, FS: l.disk, Dir: metadataDir,
+		Leadership: l.member.Leadership, Grown: meta.Replayer.Grown, Endpoint: n.w.controllerEndpoint,
 	}
 	l.serveAll(protocol.ControllerListener, controllerapi.APIs(controllerapi.Config{
 		Controller: ctl, Metadata: served, Loggers: api.Loggers{NodeID: n.id, Log: n.w.log}, Log: n.w.log,
 	}))
-	l.serveAll(protocol.ControllerListener, []server.API{api.ApiVersions(api.Env{Kind: protocol.ControllerListener, Image: l.host.Metadata.Replayer.Image})})
+	l.serveAll(protocol.ControllerListener, []server.API{api.ApiVersions(api.Env{Kind: protocol.ControllerListener, Image: meta.Replayer.Image})})
 	l.run("raft", l.member.Run)
 	l.run("controller", ctl.Run)
 	return nil

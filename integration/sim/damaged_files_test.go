@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
@@ -157,11 +158,9 @@ func (r *diskErrorRun) awaitRepairedFiles() {
 
 func (n *node) hasStrayOf(tp protocol.TopicPartition) bool {
 	return slices.ContainsFunc(n.logDirs(), func(dir string) bool {
-		entries, err := n.fs.ReadDir(dir)
+		strays, err := storage.Strays(n.fs, dir)
 		n.must(err)
-		return slices.ContainsFunc(entries, func(e vfs.Entry) bool {
-			return strings.HasPrefix(e.Name, tp.String()+".") && strings.HasSuffix(e.Name, "-stray")
-		})
+		return slices.ContainsFunc(strays, func(s storage.Stray) bool { return s.TopicPartition == tp })
 	})
 }
 
