@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 
@@ -68,4 +69,32 @@ func TestBallast(t *testing.T) {
 	if left := free(); left != volume/32 {
 		t.Fatalf("%d bytes are left for a second start", left)
 	}
+}
+
+// writeCountingFile counts the bytes that are written to a file.
+type writeCountingFile struct {
+	vfs.File
+	written int
+}
+
+func (f *writeCountingFile) WriteAt(data []byte, position int64) (int, error) {
+	f.written += len(data)
+	return f.File.WriteAt(data, position)
+}
+
+func TestBallastIsWrittenOnlyOnAVolumeWithoutFallocate(t *testing.T) {
+	const size = 1 << 20
+	created, err := vfs.OS().Create(filepath.Join(t.TempDir(), "ballast"))
+	check(t, err)
+	defer created.Close()
+	want := 0
+	if errors.Is(allocate(created.OS(), 1), errors.ErrUnsupported) {
+		want = size
+	}
+	f := &writeCountingFile{File: created}
+	check(t, hold(f, size))
+	got, err := f.Size()
+	check(t, err)
+	expectEqual(t, "the size", got, size)
+	expectEqual(t, "the number of written bytes", f.written, want)
 }

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -96,6 +97,28 @@ func TestRepairRestoresKafkasBytesAndSurvivesACrash(t *testing.T) {
 				t.Fatalf("cut %d: files %q differ from Kafka's", cut, slices.Sorted(maps.Keys(got)))
 			}
 		}
+	}
+}
+
+func TestCanceledRepairRebuildsNoFurtherIndex(t *testing.T) {
+	s := copiedLog(t, kafkaClean+"/golden-0", 42)
+	const base = 18
+	check(t, segment.RemoveIndexFiles(s.mem, "/a/t-0", base))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	s.mem.SetHook(func(op vfs.Op) error {
+		if op.Kind == "create" && strings.Contains(op.Path, segment.IndexSuffix) {
+			cancel()
+		}
+		return nil
+	})
+	if _, err := Check(ctx, s.mem, "/a", s.checkOptions(true)); !errors.Is(err, context.Canceled) {
+		t.Errorf("the repair returned %v", err)
+	}
+	files := filesIn(t, s.mem, "/a/t-0")
+	for suffix, want := range map[string]bool{segment.IndexSuffix: true, segment.TimeIndexSuffix: false} {
+		_, exists := files["/a/t-0/"+segment.FileName(base, suffix)]
+		expectEqual(t, "whether the "+suffix+" file exists", exists, want)
 	}
 }
 

@@ -441,11 +441,10 @@ func TestTruncationDoesNotHideASegmentThatWasRemoved(t *testing.T) {
 func TestSuspectedGapAcrossAnUnconfirmedStartWaitsForTheLeader(t *testing.T) {
 	r, source := fullReplica(t), fullReplica(t)
 	check(t, errors.Join(r.AdvanceLogStart(3), source.AdvanceLogStart(3)))
-	closeStore(t, r.store, 1)
-	r.edit(0, func(data []byte) []byte { return data[:2*replicaBatchBytes] })
-	check(t, segment.RemoveIndexFiles(r.mem, r.Path(), 0))
-	r.open(r.mem.Kill())
-	r.scrub()
+	r.restartSpoiled(func(data []byte) []byte {
+		check(t, segment.RemoveIndexFiles(r.mem, r.Path(), 0))
+		return data[:2*replicaBatchBytes]
+	})
 	r.start.unconfirmed = true
 	if err := r.repair(source); !errors.Is(err, errUnsettledStart) {
 		t.Errorf("the first repair: %v", err)

@@ -72,13 +72,18 @@ func TestAppendsLeaveRoomForMissingSegments(t *testing.T) {
 	}
 }
 
-// refusePatches lets no repair stage a batch.
-func refusePatches(op vfs.Op) error {
-	if op.Kind == "write" && strings.Contains(op.Path, ".patch") {
-		return syscall.ENOSPC
+// noRoomFor returns a hook that fails one kind of operation on every file whose name has one of the parts.
+func noRoomFor(kind string, parts ...string) func(vfs.Op) error {
+	return func(op vfs.Op) error {
+		if op.Kind == kind && slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(op.Path, part) }) {
+			return syscall.ENOSPC
+		}
+		return nil
 	}
-	return nil
 }
+
+// refusePatches lets no repair stage a batch.
+var refusePatches = noRoomFor("write", ".patch")
 
 // Without its indexes, only another replica can show that a segment is missing.
 func TestGapThatAnotherReplicaFillsIsDamageEvenWithoutSpace(t *testing.T) {

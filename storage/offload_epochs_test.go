@@ -3,13 +3,10 @@ package storage
 import (
 	"path/filepath"
 	"slices"
-	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
-	"github.com/klamm/klamm/storage/vfs"
 )
 
 // reopenWithStaleEpochs restarts a replica with tiering turned on, and with a checkpoint that lacks the later epochs.
@@ -18,16 +15,6 @@ func (r *testReplica) reopenWithStaleEpochs() {
 	stale := checkpoint.FormatEpochs(r.Epochs()[:2])
 	check(r.t, durable.WriteFile(r.mem, filepath.Join(r.Path(), checkpoint.EpochsFile), stale))
 	r.openTiered()
-}
-
-// refuseNewFiles makes the volume too full for any file whose name has one of these parts.
-func (r *testReplica) refuseNewFiles(parts ...string) {
-	r.mem.SetHook(func(op vfs.Op) error {
-		if op.Kind == "create" && slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(op.Path, part) }) {
-			return syscall.ENOSPC
-		}
-		return nil
-	})
 }
 
 // offloadAndCrash offloads all records, and restarts the replica after a crash.
@@ -69,7 +56,7 @@ func TestOffloadOnAFullVolumeLeavesNoStaleEpochs(t *testing.T) {
 	check(t, r.Roll())
 	remote := r.Epochs()
 	r.reopenWithStaleEpochs()
-	r.refuseNewFiles(checkpoint.EpochsFile)
+	r.mem.SetHook(noRoomFor("create", checkpoint.EpochsFile))
 	r.offloadAndCrash()
 	r.RestoreEpochs(remote)
 	r.expectEpochs(remote)
@@ -86,7 +73,7 @@ func TestOffloadOnAFullVolumeKeepsACorrectEpochCheckpoint(t *testing.T) {
 	_, err := r.AppendAsFollower(next)
 	check(t, err)
 	want = append(want, EpochEntry{Epoch: 20, Start: replicaEnd})
-	r.refuseNewFiles(checkpoint.EpochsFile, ".snapshot")
+	r.mem.SetHook(noRoomFor("create", checkpoint.EpochsFile, ".snapshot"))
 	r.offloadAndCrash()
 	r.expectEpochs(want)
 }

@@ -146,6 +146,24 @@ func TestEveryFollowerCountsIfUncleanElectionsAreEnabled(t *testing.T) {
 	l.wantBacklog("[2 3] lack 2, needs its leader: true")
 }
 
+// A damaged leader may withdraw if the followers lack only records that it has not acknowledged since its start.
+func TestBacklogHoldsALeaderOnlyForUncommittedRecordsThatItHasAcknowledged(t *testing.T) {
+	l := newLeaderOfThree(t)
+	l.write(true)
+	l.change(leaveLeaderAlone)
+	l.restart(l.image)
+	l.partition, _ = l.manager.Partition(firstTopic, 0)
+	wantHeld := func(want bool) {
+		t.Helper()
+		if replica, _ := l.partition.repairSnapshot(l.image); replica.HasBacklog != want {
+			t.Errorf("HasBacklog is %t, want %t", replica.HasBacklog, want)
+		}
+	}
+	wantHeld(false)
+	l.write(false)
+	wantHeld(true)
+}
+
 func TestTruncatedBacklogIsListedAndKept(t *testing.T) {
 	elect := func(l *leaderOfThree) { l.change(electCleanly) }
 	restart := func(l *leaderOfThree) {
