@@ -313,7 +313,7 @@ func (r *pairRun) moveAway(n *node) {
 func (r *pairRun) startSpare() *node {
 	spare := r.node(5)
 	spare.start()
-	r.drive(2*sessionTimeout, func() bool { return spare.listens(protocol.BrokerListener) != 0 })
+	r.until("the spare broker serves", func() bool { return spare.listens(protocol.BrokerListener) != 0 })
 	return spare
 }
 

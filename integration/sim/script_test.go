@@ -62,7 +62,10 @@ func (s *script) begin(configs map[string]string) {
 	}
 	req.Topics = append(req.Topics, t)
 	s.load.ask(s.node(2), req, nil)
-	s.until("there is a leader", func() bool { return s.leading() != nil })
+	s.until("the leader serves the topic", func() bool {
+		leader := s.leading()
+		return leader != nil && has(leader.running().broker.Image(), s.topic)
+	})
 }
 
 // until drives until something holds, for a minute at most.
