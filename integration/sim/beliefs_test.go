@@ -146,14 +146,20 @@ func (r *pairRun) checkStarts() {
 	for _, n := range r.brokers() {
 		log := r.check.log(n.id, t, 0)
 		if log == nil {
+			delete(r.ledAtLastCheck, n.id)
 			continue
 		}
 		start, pending := log.StartControl().Decided()
 		if pending == storage.CompareWithLeaderStart && r.twoCheckpointsName(n, start) && r.leading() != n {
 			continue
 		}
-		if replica, ok := n.running().repl.Partition(t.ID, 0); ok && replica.TierState().Leads && log.Dir().SpaceStatus().Short &&
-			(n.skew.Load() > 0 || log.Config().RetentionMs < pairRetention.Milliseconds()) {
+		replica, ok := n.running().repl.Partition(t.ID, 0)
+		leads := ok && replica.TierState().Leads
+		// No check runs during an interruption, in which a leader can both raise its start and step down.
+		hasLed := leads || r.ledAtLastCheck[n.id]
+		r.ledAtLastCheck[n.id] = leads
+		believesWrongly := n.skew.Load() > 0 || log.Config().RetentionMs < pairRetention.Milliseconds()
+		if hasLed && believesWrongly && log.Dir().SpaceStatus().Short {
 			r.deletedTo = max(r.deletedTo, start)
 		}
 		if start > r.deletedTo {
