@@ -161,9 +161,9 @@ func (c *checks) resolve(batches []batch.Batch, commits func(producerID int64) b
 }
 
 // checkReplica takes a replica's committed records as evidence, and requires each
-// producer's key to have the value of its last committed write.
+// producer's key to have the value of its last committed write. The caller holds the lock of the checks.
 func (l *ledger) checkReplica(replica string, partition int32, records []keyedRecord, last map[string]string) {
-	l.read(replica, partition, 0, math.MaxInt64, records)
+	l.read(l.w.check.newest, replica, partition, 0, math.MaxInt64, records)
 	want := map[string]string{}
 	for _, w := range l.writes[partition] {
 		if w.txn.committed != "" && !w.isLost {

@@ -96,11 +96,11 @@ func (l *ledger) add(t *transaction, partition int32) *write {
 // mayBeLost reports whether a partition may abort its part of a committed transaction. Injected errors can make all of
 // its replicas suspect, or those of the coordinator. After the unclean election, nobody can tell an open transaction of
 // the old protocol from another one of the same epoch (docs/reference/transactions.md).
-func (l *ledger) mayBeLost(t *transaction, part *partOfTransaction) bool {
-	if !l.w.mix.diskErrors || !t.sharesEpoch || part.isRead {
+func (l *ledger) mayBeLost(img *metadata.Image, t *transaction, part *partOfTransaction) bool {
+	hasFailedDisk := slices.ContainsFunc(l.w.nodes, func(n *node) bool { return n.lastFailedLife.Load() > 0 })
+	if !(l.w.mix.diskErrors || hasFailedDisk) || !t.sharesEpoch || part.isRead {
 		return false
 	}
-	img := l.w.check.newest // The final check holds its lock, and the seeds with errors run one goroutine at a time.
 	return part.hasMetUncleanElection(img) || t.decision.hasMetUncleanElection(img)
 }
 
@@ -151,7 +151,7 @@ type keyedRecord struct {
 }
 
 // read takes as evidence what a read_committed reader has of the offsets [from, to).
-func (l *ledger) read(reader string, partition int32, from, to int64, records []keyedRecord) {
+func (l *ledger) read(img *metadata.Image, reader string, partition int32, from, to int64, records []keyedRecord) {
 	seen := map[*write]bool{}
 	for _, r := range records {
 		if l.w.mix.mirrors && !isOwn(r.value) {
@@ -175,7 +175,7 @@ func (l *ledger) read(reader string, partition int32, from, to int64, records []
 		if w.offset < from || to <= w.offset || seen[w] {
 			continue
 		}
-		if w.isLost = l.mayBeLost(w.txn, &w.part); !w.isLost {
+		if w.isLost = l.mayBeLost(img, w.txn, &w.part); !w.isLost {
 			l.outcome(w.txn, false, fmt.Sprintf("%s lacks %s at offset %d", reader, w.value, w.offset))
 		}
 	}
@@ -205,7 +205,7 @@ func (l *ledger) fetch(a *actor, partition int32, position int64) int64 {
 		return position
 	}
 	records, next := l.visible(ledgerTopic, resp.Topics[0].Partitions[0], position)
-	l.read(fmt.Sprintf("a consumer at node %d", leader.id), partition, position, next, records)
+	l.read(l.w.check.newestImage(), fmt.Sprintf("a consumer at node %d", leader.id), partition, position, next, records)
 	return next
 }
 
@@ -312,7 +312,7 @@ func (l *ledger) fetchOffset(a *actor, p *txnProducer) (offset int64, ok bool) {
 // lastKeptOffset returns the last offset of some committed transactions that no election can have taken, or -1.
 func (l *ledger) lastKeptOffset(txns []*transaction) int64 {
 	for _, t := range slices.Backward(txns) {
-		if !l.mayBeLost(t, &t.offset) {
+		if !l.mayBeLost(l.w.check.newestImage(), t, &t.offset) {
 			return t.number
 		}
 	}
