@@ -59,9 +59,15 @@ func (w *world) catchUpUnderLoad() {
 		return target{topic, p}
 	}
 	// The delays of the healed cluster can still cause an eviction, whose hold would keep the follower out of the ISR.
-	// So does an earlier hold that has made way for another broker's eviction, once its broker restarts.
-	mayBeHeld := hadLatePings || w.mix.remedies
-	if hold := w.check.remainingHold(w.farthestFollower(current().partition)); mayBeHeld && hold > 0 {
+	var hold time.Duration
+	if w.mix.remedies {
+		// A broker that was unreachable is held after its restart, even if no partition could do without it before.
+		// No record shows such an eviction.
+		hold = longestHold
+	} else if hadLatePings {
+		hold = w.check.remainingHold(w.farthestFollower(current().partition))
+	}
+	if hold > 0 {
 		w.drive(hold, nil)
 		w.awaitWhole()
 	}
