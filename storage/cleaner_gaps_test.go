@@ -105,15 +105,33 @@ func TestPowerLossStillCutsACompactedLogAtItsGap(t *testing.T) {
 	}
 }
 
-func TestPowerLossCutsALogAboveWhatItsCleanerHasReached(t *testing.T) {
+// reopenWithHoleAboveCleanerCheckpoint opens a compacted log that has no recovery point and no
+// indexes, and that was last used in the boot "first".
+func reopenWithHoleAboveCleanerCheckpoint(t *testing.T, bootID string) *testReplica {
 	r := fullReplica(t, 3) // The first segment shows that the log was compacted.
 	r.edit(10, func([]byte) []byte { return nil })
 	r.removeFiles("index", ".snapshot")
 	check(t, writeFile(r.mem, "/d/"+checkpoint.RecoveryPointFile, []byte("0\n0\n")))
 	check(t, writeFile(r.mem, "/d/"+checkpoint.CleanerFile, []byte("0\n1\nt 0 10\n")))
-	check(t, writeFile(r.mem, "/d/"+sidefile.Boot.Name, []byte(`{"bootId":"earlier","brokerEpoch":1}`)))
+	check(t, writeFile(r.mem, "/d/"+sidefile.Boot.Name, []byte(`{"bootId":"first","brokerEpoch":1}`)))
+	r.cfg.BootID = bootID
 	r.open(r.mem.Kill())
+	return r
+}
+
+func TestPowerLossCutsALogAboveWhatItsCleanerHasReached(t *testing.T) {
+	r := reopenWithHoleAboveCleanerCheckpoint(t, "second")
 	if r.LEO() != 10 || !r.Incomplete() {
 		t.Fatalf("the log ends at %d, incomplete %t; want an incomplete log that ends at 10", r.LEO(), r.Incomplete())
+	}
+}
+
+func TestKillKeepsTheSegmentsAfterAHoleAboveWhatTheCleanerHasReached(t *testing.T) {
+	r := reopenWithHoleAboveCleanerCheckpoint(t, "first")
+	if r.LEO() != replicaEnd {
+		t.Errorf("the log ends at %d, want %d", r.LEO(), replicaEnd)
+	}
+	if ranges := r.Damage(); len(ranges) != 1 || ranges[0].From != 10 {
+		t.Errorf("the damaged ranges are %+v, want one from offset 10", ranges)
 	}
 }

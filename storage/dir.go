@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/logfile/cleanmark"
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
@@ -223,7 +224,7 @@ func (d *Dir) Close() error {
 // beginUse durably removes the clean shutdown file, and reads the checkpoints. It must run before
 // any log is modified. An unreadable checkpoint makes the start slower but loses no records,
 // because recovery then checks everything.
-func (d *Dir) beginUse(warn func(err error)) error {
+func (d *Dir) beginUse(bootID string, warn func(err error)) error {
 	if err := d.dropStaleCopies(); err != nil {
 		return err
 	}
@@ -254,7 +255,11 @@ func (d *Dir) beginUse(warn func(err error)) error {
 	// checkpoint before it writes sidefile.Boot. So each of these files shows that the recovery
 	// point checkpoint has existed.
 	hadRecoveryPoints := booted || !d.lacks(checkpoint.HighWatermarkFile) || !d.lacks(checkpoint.LogStartOffsetFile)
-	d.found = history{recoveryPointsLost: hadRecoveryPoints && d.lacks(checkpoint.RecoveryPointFile), foreign: !booted || boot.IsKafka}
+	d.found = history{
+		recoveryPointsLost: hadRecoveryPoints && d.lacks(checkpoint.RecoveryPointFile),
+		foreign:            !booted || boot.IsKafka,
+		keptPageCache:      boot.SharesPageCache(bootID, bootfile.MountOf(d.device)),
+	}
 	return nil
 }
 

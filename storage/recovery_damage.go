@@ -47,6 +47,8 @@ type history struct {
 	recoveryPointsLost bool
 	// foreign is set if the directory records no boot of klamm, so that Kafka may have written it.
 	foreign bool
+	// keptPageCache is set if the machine has not restarted since the directory was last used.
+	keptPageCache bool
 }
 
 // mayHaveCleanerGapsLocked reports whether a segment without indexes that ends early is better
@@ -57,7 +59,8 @@ func (l *Log) mayHaveCleanerGapsLocked(unindexed []*segment.Segment) (bool, erro
 		return false, nil
 	case h.recoveryPointsLost, h.foreign && l.cfg.Compaction.Enabled:
 		return true, nil
-	case h.foreign, l.opts.RecoveryPoint == 0 && h.firstDirty == 0: // No checkpoint knows a replica that was copied here.
+	case h.foreign, l.opts.RecoveryPoint == 0 && (h.firstDirty == 0 || h.keptPageCache):
+		// No checkpoint knows a replica that was copied here. With the page cache intact, the power has not failed.
 		return l.showsCompactionLocked(unindexed)
 	}
 	return false, nil

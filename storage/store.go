@@ -79,6 +79,8 @@ type StoreConfig struct {
 	// VerifyReads selects the batches that reads verify. Verification requires Run, and a caller
 	// that repairs the DamagedLogs. klamm.fetch.verification.
 	VerifyReads Verification
+	// BootID is vfs.BootID. Without it, recovery assumes that a crash may have been a power loss.
+	BootID string
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }

@@ -156,7 +156,7 @@ func (s *Store) openDir(ctx context.Context, d *Dir, found []foundLog) error {
 	if !d.clean && len(found) > 0 {
 		s.log.Warn().Str("path", d.path).Int("logs", len(found)).Msg("log directory was not shut down cleanly, recovering unflushed segments")
 	}
-	err := d.beginUse(func(err error) {
+	err := d.beginUse(s.cfg.BootID, func(err error) {
 		s.log.Warn().Err(err).Msg("checkpoint is unreadable, starting without it")
 	})
 	if err != nil {

@@ -28,7 +28,7 @@ func (r *role) openStore(ctx context.Context, img *metadata.Image, dynamic confi
 	r.cordonDirs(dynamic.CordonedDirs)
 
 	cfg, settings := storage.DefaultStoreConfig(), r.Config.Storage
-	cfg.LogConfig, cfg.Now = r.logConfigs(img), r.Now
+	cfg.LogConfig, cfg.BootID, cfg.Now = r.logConfigs(img), r.BootID, r.Now
 	if _, set := r.Static("num.recovery.threads.per.data.dir"); !set && dynamic.RecoveryThreads >= cfg.RecoveryThreads {
 		cfg.OpenThreads = min(openThreads, r.Budget.StorageFiles/(2*max(len(dirs), 1)))
 	}
