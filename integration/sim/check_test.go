@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -195,7 +196,7 @@ func hasConsistentMembers(p *metadata.Partition) bool {
 func (c *checks) committed(b batch.Batch, to *metadata.Image) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	elr := eligible{image: to, changed: map[key]places{}}
+	elr := eligible{image: to, changed: map[key]places{}, newTopics: map[string]protocol.UUID{}}
 	configured := to // with the configs that the batch has set so far
 	err := record.Each(b, func(e record.Entry) error {
 		switch r := e.Record.(type) {
@@ -205,6 +206,8 @@ func (c *checks) committed(b batch.Batch, to *metadata.Image) {
 			if r.Fenced < 0 {
 				c.unfenced[brokerLife{r.BrokerID, r.BrokerEpoch}] = true
 			}
+		case *record.Topic:
+			elr.newTopics[r.Name] = r.TopicID
 		case *record.RemoveTopic:
 			c.deleted[r.TopicID] = true
 		case *record.Config:
@@ -246,6 +249,8 @@ func (c *checks) committed(b batch.Batch, to *metadata.Image) {
 type eligible struct {
 	image   *metadata.Image
 	changed map[key]places // by the batch
+	// newTopics has the topics that the batch has created, by name.
+	newTopics map[string]protocol.UUID
 }
 
 // places are how many replicas are eligible, and how many led last.
@@ -274,18 +279,23 @@ func (e eligible) change(r *record.PartitionChange) {
 	e.changed[k] = now
 }
 
-// clear returns the partitions that had some.
+// clear returns the partitions that had eligible replicas or last leaders, including those that the batch has created.
 func (e eligible) clear(r *record.ClearELR) (had []key) {
+	named, isNew := e.newTopics[r.TopicName]
+	if t, ok := e.image.Topic(r.TopicName); ok && !isNew {
+		named = t.ID
+	}
+	all := maps.Clone(e.changed)
 	for t := range e.image.Topics() {
-		if r.TopicName != "" && r.TopicName != t.Name {
-			continue
-		}
 		for p := range t.Partitions() {
 			k := key{t.ID, p.ID}
-			if e.of(k, p) != (places{}) {
-				had = append(had, k)
-				e.changed[k] = places{}
-			}
+			all[k] = e.of(k, p)
+		}
+	}
+	for k, now := range all {
+		if now != (places{}) && (r.TopicName == "" || k.topic == named) {
+			had = append(had, k)
+			e.changed[k] = places{}
 		}
 	}
 	return had
