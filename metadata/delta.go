@@ -33,6 +33,9 @@ type Delta struct {
 	changedBrokers  changes[protocol.NodeID]
 	changedConfigs  changes[Resource]
 	changedFeatures bool
+
+	// unfencedBrokers has the changed brokers that were unfenced after any record.
+	unfencedBrokers changes[protocol.NodeID]
 }
 
 // changes is a set that keeps insertion order.
@@ -106,12 +109,14 @@ func Whole(img *Image) *Delta {
 func (d *Delta) Merged(earlier []*Delta) *Delta {
 	merged := *d
 	merged.changedTopics, merged.changedBrokers, merged.changedConfigs = changes[protocol.UUID]{}, changes[protocol.NodeID]{}, changes[Resource]{}
+	merged.unfencedBrokers = changes[protocol.NodeID]{}
 	for i, part := range slices.Concat(earlier, []*Delta{d}) {
 		if i == 0 {
 			merged.base = part.base
 		}
 		merged.changedTopics.addAll(part.changedTopics)
 		merged.changedBrokers.addAll(part.changedBrokers)
+		merged.unfencedBrokers.addAll(part.unfencedBrokers)
 		merged.changedConfigs.addAll(part.changedConfigs)
 		merged.changedFeatures = merged.changedFeatures || part.changedFeatures
 	}
@@ -245,6 +250,11 @@ func (d *Delta) ChangedTopics() iter.Seq[TopicChange] {
 			}
 		}
 	}
+}
+
+// WasUnfenced reports whether a replayed record has left a broker unfenced, even if a later record has fenced it again.
+func (d *Delta) WasUnfenced(id protocol.NodeID) bool {
+	return slices.Contains(d.unfencedBrokers.keys, id)
 }
 
 // ChangedBrokers yields the old and new state of each changed registration. nil means absent.

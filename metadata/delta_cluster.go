@@ -10,6 +10,7 @@ import (
 func (d *Delta) putBroker(b *Broker) {
 	if !b.Fenced {
 		b.ServedEpoch = 0
+		d.unfencedBrokers.add(b.ID)
 	}
 	d.brokers.Set(brokerEntry{id: b.ID, broker: b})
 	d.changedBrokers.add(b.ID)

@@ -38,10 +38,11 @@ func (h *history) apply(delta *metadata.Delta, img *metadata.Image, now time.Tim
 	}
 	h.noteFailover(img, now)
 	for before, after := range delta.ChangedBrokers() {
-		// A delta that merges several batches may hide a restart. A broker that registers again and again, but
-		// never finishes its start, stays down.
+		// A delta of several batches may hide a restart, or a short return. A broker that registers again and again,
+		// but never finishes its start, stays down.
 		restarted := isUp(before) && isUp(after) && before.Epoch != after.Epoch
-		if isUp(before) == isUp(after) && !restarted {
+		returned := after != nil && !isUp(before) && delta.WasUnfenced(after.ID)
+		if isUp(before) == isUp(after) && !restarted && !returned {
 			continue
 		}
 		if after == nil {

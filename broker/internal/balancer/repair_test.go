@@ -8,6 +8,9 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
+	"github.com/klamm/klamm/internal/cluster/imagetest"
+	"github.com/klamm/klamm/internal/cluster/ownfeature"
+	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -31,6 +34,29 @@ func TestReplicasAreReplacedOnlyAfterTheWholeDelay(t *testing.T) {
 		t.Errorf("broker 4 has %d replicas after %q, with the records %v", w.count(4), w.causes, balancerstate.Entries(w.img))
 	}
 	w.wantStatus()
+}
+
+func TestReturnWithinOneDeltaBeginsTheDelayAgain(t *testing.T) {
+	for name, hasReturned := range map[string]bool{"a return": true, "a registration that stays fenced": false} {
+		t.Run(name, func(t *testing.T) {
+			w := fiveBrokers(t, balancerstate.RepairOnly)
+			w.create("orders", gib, spread(10, 5)...)
+			w.fence(4)
+			w.run(delay - time.Minute)
+			registration := &record.RegisterBroker{
+				BrokerID: 4, BrokerEpoch: 1000, Fenced: !hasReturned, Features: []record.FeatureRange{ownfeature.Cluster.Range()},
+			}
+			first := imagetest.Delta(t, w.img, registration)
+			w.img = first.Apply(w.img.Offset()+1, w.epoch, 0)
+			second := imagetest.Delta(t, w.img, &record.BrokerRegistrationChange{BrokerID: 4, BrokerEpoch: 1000, Fenced: 1})
+			w.img = second.Apply(w.img.Offset()+1, w.epoch, 0)
+			w.service.history.apply(second.Merged([]*metadata.Delta{first}), w.img, w.now)
+			w.run(delay - interval)
+			if isKept := w.count(4) == 6; isKept != hasReturned {
+				t.Errorf("broker 4 has %d of its 6 replicas after %q", w.count(4), w.causes)
+			}
+		})
+	}
 }
 
 func TestNothingMovesWhileOffOrPaused(t *testing.T) {
