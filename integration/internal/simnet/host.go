@@ -147,17 +147,19 @@ type Listener struct {
 	isClosed bool
 }
 
-// Listen listens on a port. It panics if the port is in use.
+// Listen listens on a port. It panics if the port is in use. A process that has ended gets a closed listener, because
+// its goroutines may still run after its successor has started.
 func (p *Process) Listen(port int) *Listener {
 	p.host.network.mu.Lock()
 	defer p.host.network.mu.Unlock()
+	l := &Listener{process: p, port: port, isClosed: p.hasEnded}
+	if l.isClosed {
+		return l
+	}
 	if p.host.listeners[port] != nil {
 		panic(fmt.Sprintf("simnet: %s already listens on port %d", p.host.name, port))
 	}
-	l := &Listener{process: p, port: port, isClosed: p.hasEnded}
-	if !l.isClosed {
-		p.host.listeners[port] = l
-	}
+	p.host.listeners[port] = l
 	return l
 }
 
