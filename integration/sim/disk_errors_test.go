@@ -3,6 +3,7 @@ package sim
 import (
 	"io/fs"
 	"math/rand/v2"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -43,6 +44,8 @@ type injectedErrors struct {
 	hasAny, hasIOError bool
 	// following is how many of the next operations fail too, so that the handling of an error meets errors.
 	following int
+	// failedRead is the file of the latest read, if that read has failed.
+	failedRead string
 }
 
 // errnosOf has the errors that the operating system returns for each kind of operation, besides EIO.
@@ -159,12 +162,35 @@ func describeCallers(sites []uintptr) string {
 
 // maybeFail is the injector's decision about an operation that changes nothing. vfs.Mem asks about the others.
 func (l *life) maybeFail(kind, path string) error {
-	if injector := l.n.injector; injector != nil {
-		if err := injector.maybeFail(l, vfs.Op{Kind: kind, Path: path}); err != nil {
-			return &fs.PathError{Op: kind, Path: path, Err: err}
-		}
+	if l.n.injector == nil {
+		return nil
+	}
+	err := l.n.injector.maybeFail(l, vfs.Op{Kind: kind, Path: path})
+	if kind == "read" {
+		l.noteRead(path, err)
+	}
+	if err != nil {
+		return &fs.PathError{Op: kind, Path: path, Err: err}
 	}
 	return nil
+}
+
+// noteRead records a bad sector if two consecutive reads of a file fail, because the broker tries no more often.
+func (l *life) noteRead(path string, err error) {
+	if err == nil {
+		l.injected.failedRead = ""
+		return
+	}
+	if l.injected.failedRead == path {
+		l.n.badSectorDirs = append(l.n.badSectorDirs, filepath.Dir(path))
+	}
+	l.injected.failedRead = path
+}
+
+// isCutAtBadSector reports whether recovery may have truncated a log at a sector that it could not read. The log must
+// then count as incomplete.
+func (n *node) isCutAtBadSector(log *storage.Log) bool {
+	return slices.Contains(n.badSectorDirs, log.Path()) && log.Incomplete()
 }
 
 // hasFaultIn reports whether a log directory is the target of failDisk, or is offline after an injected error.

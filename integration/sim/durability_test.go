@@ -108,8 +108,9 @@ func (l *life) recovered(store *storage.Store) {
 		case (l.injected.hasAny || l.n.reportedFree > 0) && store.Unopened(tp): // The broker opens it later.
 		case !ok || log.TopicID() != at.topic:
 			l.n.w.failf("invariant 12: node %d has no log of %s-%d, which reached to %d", l.n.id, tp.Topic, tp.Partition, at.offset)
-		case log.LEO() < at.offset:
+		case log.LEO() < at.offset && !l.n.isCutAtBadSector(log):
 			l.n.w.failf("invariant 12: at node %d the log of %s-%d ends at %d, and reached to %d", l.n.id, tp.Topic, tp.Partition, log.LEO(), at.offset)
 		}
 	}
+	l.n.badSectorDirs = nil
 }

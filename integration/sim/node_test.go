@@ -55,6 +55,8 @@ type node struct {
 	lastFailedLife atomic.Int64
 	// injector fails operations of its disk. It is nil except in the seeds of TestDiskErrors.
 	injector *errorInjector
+	// badSectorDirs has the logs in which the injector has made a sector unreadable since the last complete start.
+	badSectorDirs []string
 	// lastRefusingLife is the number of the latest life that has seen an injected error or reportedFree, or 0.
 	lastRefusingLife int64
 	// storageFiles limits the descriptors of its logs, and reportedFree is the free space that its volume reports.
