@@ -63,6 +63,27 @@ func TestRepairRestoresALeaderEpochWhoseBatchesAreAllDamaged(t *testing.T) {
 	r.expectIntact()
 }
 
+// The log believes that an epoch begins inside the damaged range, because it rebuilt its epochs when less was damaged.
+func TestRepairRestoresTheStartOfALeaderEpochAfterTheDamageHasGrown(t *testing.T) {
+	const from, believedStart, to = 21, 23, 28
+	r := fullReplica(t)
+	damage := func(from, to int64) {
+		for offset := from; offset < to; offset++ {
+			r.flip(offset, 100, 1)
+		}
+		r.open(r.mem.Kill())
+		r.scrub()
+	}
+	check(t, r.mem.Remove(filepath.Join(r.Path(), checkpoint.EpochsFile)))
+	damage(from, believedStart)
+	check(t, r.writeEpochs())
+	damage(believedStart, to)
+	r.expectDamage(from, to)
+
+	check(t, r.repair(fullReplica(t)))
+	r.expectIntact()
+}
+
 func TestRepairFillsASuspectedGapThatBeginsAnUnknownLeaderEpoch(t *testing.T) {
 	r := fullReplica(t)
 	closeStore(t, r.store, 1)

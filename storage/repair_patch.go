@@ -297,7 +297,10 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	// If the log learned that epoch, it would take them for part of it, and hide the divergence.
 	precedesFollowing := e.epoch < e.following || p.To == r.log.LEO()
 	isUnknown := e.known < 0 && (e.following < 0 || precedesFollowing)
-	isBetween := e.isNew() && !p.isContradicted && e.known == r.log.EpochFor(p.To-1) && precedesFollowing
+	// If the log has a further epoch inside the range, it has seen a batch of that epoch, but maybe not the first one.
+	_, knownEnd := r.log.EndOffsetFor(e.known)
+	reachesNoFurther := knownEnd >= p.To || e.epoch <= r.log.EpochFor(knownEnd)
+	isBetween := e.isNew() && !p.isContradicted && reachesNoFurther && precedesFollowing
 	return isUnknown || isBetween || e.epoch == -1 || e.epoch == e.following
 }
 
