@@ -20,21 +20,29 @@ import (
 // twoDirs is a node with directories 8 and 9.
 func twoDirs(t *testing.T) *node {
 	n := &node{t: t, fs: vfs.NewMem(), image: metadata.Empty()}
-	var dirs []*storage.Dir
 	for _, id := range []byte{8, 9} {
-		path := fmt.Sprintf("/data%d", id)
-		if err := storage.Format(n.fs, path, storage.MetaProperties{ClusterID: "c", NodeID: 1, DirectoryID: protocol.UUID{id}}, time.Unix(0, 0)); err != nil {
+		meta := storage.MetaProperties{ClusterID: "c", NodeID: 1, DirectoryID: protocol.UUID{id}}
+		if err := storage.Format(n.fs, fmt.Sprintf("/data%d", id), meta, time.Unix(0, 0)); err != nil {
 			t.Fatal(err)
 		}
+	}
+	n.openTwoDirs()
+	return n
+}
+
+// openTwoDirs starts the store and the manager of twoDirs.
+func (n *node) openTwoDirs() {
+	var dirs []*storage.Dir
+	for _, path := range []string{"/data8", "/data9"} {
 		dir, err := storage.OpenDir(n.fs, path, time.Unix(0, 0))
 		if err != nil {
-			t.Fatal(err)
+			n.t.Fatal(err)
 		}
 		dirs = append(dirs, dir)
 	}
 	var err error
 	if n.store, err = storage.OpenStore(context.Background(), n.fs, dirs, storage.DefaultStoreConfig(), zerolog.Nop()); err != nil {
-		t.Fatal(err)
+		n.t.Fatal(err)
 	}
 	n.manager = NewManager(Config{
 		Node: 1, Store: NewStore(n.store), Moves: MoveConfig{Directories: n.store},
@@ -42,7 +50,6 @@ func twoDirs(t *testing.T) *node {
 			return TopicConfig{Log: storage.DefaultLogConfig(), MinInSyncReplicas: 1}
 		},
 	}, zerolog.Nop())
-	return n
 }
 
 func (n *node) in(id byte, dir protocol.UUID) []record.Record {

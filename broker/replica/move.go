@@ -111,9 +111,15 @@ func (p *Partition) copyMore(buf []byte) (copyResult, []byte, error) {
 	return at, buf, nil
 }
 
-// alignFuture truncates the future replica where it diverges from the log, and advances its log
+// alignFuture truncates the future replica where it is damaged or diverges from the log, and advances its log
 // start offset to the log's.
 func alignFuture(log partitionLog, future *storage.Log) error {
+	// A start keeps damage for a repair, but the end of the move would delete the intact copy first.
+	if damage := future.Damage(); len(damage) > 0 {
+		if err := future.TruncateTo(damage[0].From); err != nil {
+			return err
+		}
+	}
 	for {
 		end := commonEnd(log, future)
 		if end >= future.LEO() {

@@ -38,12 +38,16 @@ var movingTP = protocol.TopicPartition{Topic: "t1"}
 
 func newMoving(t *testing.T) *moving {
 	w := &moving{node: twoDirs(t), assigner: &fakeAssigner{}}
-	w.manager.proposer.cfg.Controller = w.assigner
-	w.manager.proposer.cfg.Epoch = func() protocol.BrokerEpoch { return 7 }
+	w.connectController()
 	w.apply(&record.FeatureLevel{Name: feature.MetadataVersion, Level: int16(feature.Latest)})
 	w.apply(w.in(1, protocol.UUID{8})...)
 	w.p, _ = w.manager.Partition(protocol.UUID{1}, 0)
 	return w
+}
+
+func (w *moving) connectController() {
+	w.manager.proposer.cfg.Controller = w.assigner
+	w.manager.proposer.cfg.Epoch = func() protocol.BrokerEpoch { return 7 }
 }
 
 // batch returns a batch of n records.
