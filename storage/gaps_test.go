@@ -20,9 +20,15 @@ import (
 // losing returns a stopped replica with three segments, of which the given log files are removed.
 func losing(t *testing.T, bases ...int64) *testReplica {
 	r := fullReplica(t)
-	closeStore(t, r.store, 1)
+	r.lose(bases...)
+	return r
+}
+
+// lose restarts a replica without the given log files, and with segments so small that their repair takes several pieces.
+func (r *testReplica) lose(bases ...int64) {
+	closeStore(r.t, r.store, 1)
 	for _, base := range bases {
-		check(t, r.mem.Remove(r.file(base, segment.LogSuffix)))
+		check(r.t, r.mem.Remove(r.file(base, segment.LogSuffix)))
 	}
 	r.cfg.LogConfig = func(string) LogConfig {
 		cfg := smallConfig()
@@ -31,7 +37,6 @@ func losing(t *testing.T, bases ...int64) *testReplica {
 	}
 	r.open(r.mem)
 	r.inspectRequested()
-	return r
 }
 
 func TestMissingSegmentsAreRepairedInPieces(t *testing.T) {

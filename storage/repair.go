@@ -406,7 +406,7 @@ func (r *repair) rederivesFromLocked(fresh *segment.Segment) (base int64, isDue 
 	if hasDiscarded || r.hasLearnedEpochs || (fresh.Base < d.replayedTo && d.replayedFrom < fresh.Next) {
 		d.outdated = append(d.outdated, fresh.Base)
 	}
-	mayWait := r.hadAllAborts && !slices.ContainsFunc(r.patches, func(p patch) bool { return p.hasFetched })
+	mayWait := r.hadAllAborts && !slices.ContainsFunc(r.patches, func(p patch) bool { return p.hasFetched() })
 	if len(d.outdated) == 0 || (mayWait && len(r.log.damageLocked()) > 0) {
 		return 0, false
 	}
@@ -424,7 +424,7 @@ func (r *repair) learnEpochs() (hasLearned bool) {
 		seen := p.epochs.Entries
 		unknown := slices.ContainsFunc(seen, func(e EpochEntry) bool { return epochs.EpochFor(e.Start) != e.Epoch })
 		if unknown && p.mayLearnEpochs(l.leo) {
-			epochs.Replace(p.From, p.To, seen)
+			epochs.Replace(p.From, p.fetchedTo, seen) // The patch says nothing about the rest of its range.
 			epochs.TruncateFromStart(l.decidedStartLocked())
 			hasLearned = true
 		}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -80,6 +81,38 @@ func TestRepairRestoresTheStartOfALeaderEpochAfterTheDamageHasGrown(t *testing.T
 	damage(believedStart, to)
 	r.expectDamage(from, to)
 
+	check(t, r.repair(fullReplica(t)))
+	r.expectIntact()
+}
+
+// sourceBelow is a replica that has committed only the batches below an offset.
+type sourceBelow struct {
+	*testReplica
+	end int64
+}
+
+func (s sourceBelow) Fetch(ctx context.Context, offset int64) ([]byte, error) {
+	data, err := s.testReplica.Fetch(ctx, offset)
+	return data[:min(int64(len(data)), max(s.end-offset, 0)*replicaBatchBytes)], err
+}
+
+func TestRepairInPiecesKeepsTheLeaderEpochsAfterEachPiece(t *testing.T) {
+	const firstOfItsEpoch, supplied, laterEpochStart = 7, 10, 14
+	r := fullReplica(t)
+	r.flip(firstOfItsEpoch, 100, 1)
+	check(t, r.mem.Remove(filepath.Join(r.Path(), checkpoint.EpochsFile)))
+	r.open(r.mem.Kill())
+	r.scrub()
+	check(t, r.writeEpochs())
+	want := r.EpochFor(laterEpochStart)
+	r.lose(0, 10)
+
+	if err := r.repair(sourceBelow{fullReplica(t), supplied}); err == nil {
+		t.Fatal("the repair has ended without the later batches")
+	}
+	if got := r.EpochFor(laterEpochStart); got != want {
+		t.Errorf("offset %d has leader epoch %d, want %d", laterEpochStart, got, want)
+	}
 	check(t, r.repair(fullReplica(t)))
 	r.expectIntact()
 }

@@ -43,8 +43,8 @@ type patch struct {
 	next  int64 // the offset to fetch
 	after int64 // the offset after the last staged batch
 	gaps  int   // in the offsets
-	// hasFetched is set once a batch of a source is staged.
-	hasFetched bool
+	// fetchedTo is the offset after the last batch that a source has supplied, or 0.
+	fetchedTo int64
 	// sparse is set if a batch has lost records to compaction.
 	sparse bool
 	// epochs are those of the staged batches.
@@ -52,6 +52,8 @@ type patch struct {
 	// isContradicted is set once this log has had better evidence for an epoch. No CRC covers that of the source.
 	isContradicted bool
 }
+
+func (p *patch) hasFetched() bool { return p.fetchedTo > 0 }
 
 // mayLearnEpochs reports whether the log may take a patch's epochs. If the patch covers only a part of the log's
 // end, its last epoch would pass for that of the last record, and make the log diverge.
@@ -156,7 +158,7 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 // No batch of such a patch shows that the source has the same records before it.
 func (r *repair) beginsUnknownEpoch(p *patch, data []byte) bool {
 	b, _, err := batch.NextStored(data)
-	return err == nil && !p.hasFetched && b.BaseOffset() < p.To && r.epochsAround(p, b).isNew()
+	return err == nil && !p.hasFetched() && b.BaseOffset() < p.To && r.epochsAround(p, b).isNew()
 }
 
 // checkPrecedingBatch fails if the log may have diverged from a source before a range (KIP-101). If the log learned the
@@ -249,7 +251,7 @@ func (r *repair) stage(p *patch, data []byte) error {
 			return err
 		}
 		p.noteGap(b)
-		p.hasFetched = true
+		p.fetchedTo = b.NextOffset()
 		p.epochs.Observe(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())
 		p.sparse = p.sparse || (damage.Sparse(b) && b.RecordCount() > 0)
 		p.next, p.after, p.size, data = b.NextOffset(), b.NextOffset(), p.size+int64(b.Size()), rest
