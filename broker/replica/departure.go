@@ -233,9 +233,20 @@ func (p *Partition) reportSynced(request, response *kmsg.Tags) {
 	defer p.mu.Unlock()
 	synced := int64(-1)
 	if p.log != nil && protocol.UUID(topicID) == p.topicID {
-		synced = p.log.FlushedTo()
+		synced = intactSyncedTo(p.log)
 	}
 	wire.Synced.Set(response, binary.BigEndian.AppendUint64(nil, uint64(synced)))
+}
+
+// intactSyncedTo returns the offset below which a log is synced and not known to be damaged.
+func intactSyncedTo(log partitionLog) int64 {
+	synced := log.FlushedTo()
+	if disk := log.local(); disk != nil {
+		if damage := disk.Damage(); len(damage) > 0 {
+			return min(synced, damage[0].From)
+		}
+	}
+	return synced
 }
 
 // isAdding reports whether a reassignment is adding this replica.

@@ -70,6 +70,21 @@ func TestReplacedLogStaysUntilTheAddedReplicaHasSynced(t *testing.T) {
 	h.wantAfter(0, "t-0-delete")
 }
 
+func TestReplacedLogStaysWhileTheAddedReplicaIsDamaged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		added := newHosted(t)
+		added.write(timed(1), timed(1), timed(1), timed(1))
+		noError(t, added.log().FlushAll())
+		added.runStore()
+		added.damage(1)
+
+		h := newHandover(t)
+		h.added = added.p()
+		h.complete()
+		h.wantAfter(0, "t-0")
+	})
+}
+
 func TestAddedReplicaSyncsWhenItsReassignmentCompletes(t *testing.T) {
 	n := newNode(t)
 	n.apply(topicRecords("t", 1, 1)...)
