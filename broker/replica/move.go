@@ -30,8 +30,14 @@ type move struct {
 	// reported is set once the destination is queued for the controller, and acknowledged once the
 	// controller has accepted it.
 	reported, acknowledged bool
-	// failing is set once a step has failed. Only the goroutine that runs the step uses it.
+
+	// Only the goroutine that runs a step uses the following fields.
+
+	// failing is set once a step has failed.
 	failing bool
+	// verifiedTo is the progress of verifyMore, and isVerified is set once that has reached the future replica's end.
+	verifiedTo int64
+	isVerified bool
 }
 
 // copyResult is the result of one step of a move.
@@ -94,8 +100,15 @@ func (p *Partition) copyMore(buf []byte) (copyResult, []byte, error) {
 	if err := alignFuture(log, mv.future); err != nil {
 		return at, buf, err
 	}
+	mv.verifiedTo = max(mv.verifiedTo, localStart(log))
+	mv.isVerified = mv.isVerified || mv.verifiedTo >= mv.future.LEO()
+	if !mv.isVerified {
+		var err error
+		at.bytes, buf, err = mv.verifyMore(log, buf)
+		return at, buf, err
+	}
 	end := log.LEO()
-	records, buf, err := readNext(log, mv.future, buf)
+	records, buf, err := readBatches(log, mv.future.LEO(), buf)
 	if err != nil {
 		return at, buf, err
 	}
@@ -116,7 +129,8 @@ func (p *Partition) copyMore(buf []byte) (copyResult, []byte, error) {
 func alignFuture(log partitionLog, future *storage.Log) error {
 	// A start keeps damage for a repair, but the end of the move would delete the intact copy first.
 	if damage := future.Damage(); len(damage) > 0 {
-		if err := future.TruncateTo(damage[0].From); err != nil {
+		// Surplus bytes after a segment's last batch are a range without offsets. They go with that batch.
+		if err := future.TruncateTo(max(min(damage[0].From, damage[0].To-1), 0)); err != nil {
 			return err
 		}
 	}
@@ -164,10 +178,9 @@ func commonEnd(log Log, future *storage.Log) int64 {
 	return min(divergence(epoch, end, future.EndOffsetFor), log.LEO())
 }
 
-// readNext reads the batches that follow the future replica's LEO, if any. It returns buf, or a
+// readBatches reads and verifies the batches for one step, if there are any from that offset on. It returns buf, or a
 // larger buffer.
-func readNext(log Log, future *storage.Log, buf []byte) (records, grown []byte, err error) {
-	from := future.LEO()
+func readBatches(log Log, from int64, buf []byte) (records, grown []byte, err error) {
 	if from >= log.LEO() {
 		return nil, buf, nil
 	}
@@ -237,7 +250,7 @@ func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copi
 			return copied, errNotCaughtUp
 		}
 		var records []byte
-		if records, buf, err = readNext(p.log, mv.future, buf); err != nil {
+		if records, buf, err = readBatches(p.log, mv.future.LEO(), buf); err != nil {
 			return copied, err
 		}
 		if len(records) == 0 {
@@ -248,8 +261,12 @@ func (p *Partition) finishMove(mv *move, buf []byte, replace func() error) (copi
 		}
 		copied += len(records)
 	}
+	end := mv.future.LEO()
 	if err := alignFuture(p.log, mv.future); err != nil {
 		return copied, err
+	}
+	if mv.future.LEO() < min(end, p.log.LEO()) {
+		return copied, errNotCaughtUp // SkipTo would hide the truncated records.
 	}
 	mv.future.SkipTo(p.log.LEO())
 	if epoch, ok := p.log.LatestEpoch(); ok {

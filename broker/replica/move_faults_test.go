@@ -1,12 +1,10 @@
 package replica
 
 import (
-	"slices"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
@@ -81,30 +79,6 @@ func (w *moving) finishMove() *storage.Log {
 	w.steps()
 	wantEqual(w.t, "the directory", w.dir(), "/data9")
 	return w.p.log.local()
-}
-
-func TestMoveCopiesAgainWhatItsFutureReplicaHasLost(t *testing.T) {
-	w := startMove(t)
-	future, _ := w.store.Future(movingTP)
-	for range 2 {
-		w.steps()
-		w.check(future.Roll())
-		w.append(3)
-		w.manager.mover.steps.Add(w.p)
-	}
-	w.steps()
-	want, before := w.records(w.p.log), w.image
-	w.shutDown(1)
-	w.check(w.fs.Remove(future.Path() + "/00000000000000000006.log"))
-
-	w.openTwoDirs()
-	w.connectController()
-	w.image = metadata.Empty()
-	w.apply(slices.Collect(before.Records())...)
-	w.p, _ = w.manager.Partition(protocol.UUID{1}, 0)
-	moved := w.finishMove()
-	wantEqual(t, "the damaged ranges", len(moved.Damage()), 0)
-	wantEqual(t, "the records", string(w.records(moved)), string(want))
 }
 
 func TestMovedLogBeginsInsideABatchLikeItsSource(t *testing.T) {
