@@ -97,12 +97,10 @@ func (s sourceBelow) Fetch(ctx context.Context, offset int64) ([]byte, error) {
 }
 
 func TestRepairInPiecesKeepsTheLeaderEpochsAfterEachPiece(t *testing.T) {
-	const firstOfItsEpoch, supplied, laterEpochStart = 7, 10, 14
+	const epochStart, supplied, laterEpochStart = 7, 10, 14
 	r := fullReplica(t)
-	r.flip(firstOfItsEpoch, 100, 1)
-	check(t, r.mem.Remove(filepath.Join(r.Path(), checkpoint.EpochsFile)))
-	r.open(r.mem.Kill())
-	r.scrub()
+	// The log places an epoch too late, as after a rebuild of its epochs, so an early piece has something to teach it.
+	r.epochs.Replace(epochStart, laterEpochStart, []EpochEntry{{Epoch: r.EpochFor(epochStart), Start: epochStart + 1}})
 	check(t, r.writeEpochs())
 	want := r.EpochFor(laterEpochStart)
 	r.lose(0, 10)
