@@ -26,12 +26,12 @@ func twoDirs(t *testing.T) *node {
 			t.Fatal(err)
 		}
 	}
-	n.openTwoDirs()
+	n.openTwoDirs(storage.DefaultLogConfig())
 	return n
 }
 
 // openTwoDirs starts the store and the manager of twoDirs.
-func (n *node) openTwoDirs() {
+func (n *node) openTwoDirs(logConfig storage.LogConfig) {
 	var dirs []*storage.Dir
 	for _, path := range []string{"/data8", "/data9"} {
 		dir, err := storage.OpenDir(n.fs, path, time.Unix(0, 0))
@@ -40,14 +40,16 @@ func (n *node) openTwoDirs() {
 		}
 		dirs = append(dirs, dir)
 	}
+	cfg := storage.DefaultStoreConfig()
+	cfg.LogConfig = func(string) storage.LogConfig { return logConfig }
 	var err error
-	if n.store, err = storage.OpenStore(context.Background(), n.fs, dirs, storage.DefaultStoreConfig(), zerolog.Nop()); err != nil {
+	if n.store, err = storage.OpenStore(context.Background(), n.fs, dirs, cfg, zerolog.Nop()); err != nil {
 		n.t.Fatal(err)
 	}
 	n.manager = NewManager(Config{
 		Node: 1, Store: NewStore(n.store), Moves: MoveConfig{Directories: n.store},
 		TopicConfig: func(*metadata.Image, string) TopicConfig {
-			return TopicConfig{Log: storage.DefaultLogConfig(), MinInSyncReplicas: 1}
+			return TopicConfig{Log: logConfig, MinInSyncReplicas: 1}
 		},
 	}, zerolog.Nop())
 }

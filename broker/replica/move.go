@@ -100,7 +100,8 @@ func (p *Partition) copyMore(buf []byte) (copyResult, []byte, error) {
 	if err := alignFuture(log, mv.future); err != nil {
 		return at, buf, err
 	}
-	mv.verifiedTo = max(mv.verifiedTo, localStart(log))
+	// The future replica can keep segments that the log has offloaded.
+	mv.verifiedTo = max(mv.verifiedTo, min(localStart(log), mv.future.LocalLogStartOffset()))
 	mv.isVerified = mv.isVerified || mv.verifiedTo >= mv.future.LEO()
 	if !mv.isVerified {
 		var err error

@@ -12,7 +12,7 @@ import (
 
 // verifyMore reads the next batches of the future replica, and truncates it where they are damaged or missing.
 // It returns the number of bytes read, and buf or a larger buffer.
-func (mv *move) verifyMore(log Log, buf []byte) (read int, grown []byte, err error) {
+func (mv *move) verifyMore(log partitionLog, buf []byte) (read int, grown []byte, err error) {
 	records, buf, err := readBatches(mv.future, mv.verifiedTo, buf)
 	if err != nil && !errors.Is(err, protocol.ErrCorruptMessage) && !errors.Is(err, protocol.ErrOffsetOutOfRange) {
 		return 0, buf, err
@@ -20,7 +20,7 @@ func (mv *move) verifyMore(log Log, buf []byte) (read int, grown []byte, err err
 	isIntact := err == nil && len(records) > 0
 	for rest := records; isIntact && len(rest) > 0; {
 		b := batch.Batch(rest)
-		if isIntact, err = isEmptyBetween(log, mv.verifiedTo, b.BaseOffset()); err != nil {
+		if isIntact, err = mayFollow(log, mv.verifiedTo, b); err != nil {
 			return len(records), buf, err
 		}
 		if isIntact {
@@ -35,12 +35,17 @@ func (mv *move) verifyMore(log Log, buf []byte) (read int, grown []byte, err err
 	return len(records), buf, err
 }
 
-// isEmptyBetween reports whether a log has no batch between two offsets, so that a copy lacks nothing by skipping them.
-func isEmptyBetween(log Log, from, to int64) (bool, error) {
-	if from >= to {
+// mayFollow reports whether b can be the first batch of a log's copy from an offset on.
+func mayFollow(log partitionLog, from int64, b batch.Batch) (bool, error) {
+	if from >= b.BaseOffset() {
 		return true, nil
 	}
-	slice, err := log.Read(from, 1, to, true)
+	if from < localStart(log) {
+		return false, nil // The log has offloaded these offsets, so it cannot confirm the gap.
+	}
+	// Compaction leaves the same gap in the log. If damage has raised b's base offset, which no CRC covers, the
+	// log's batch ends before b does.
+	slice, err := log.Read(from, 1, b.LastOffset(), true)
 	if err != nil {
 		return false, err
 	}

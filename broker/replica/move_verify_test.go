@@ -8,36 +8,42 @@ import (
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/vfs"
 )
 
-// stoppedMove is a broker that was shut down during a move. Its future replica has the segments 0, 6 and 12, with two
-// batches each.
+// stoppedMove is a broker that stops during a move. Its future replica has the segments 0, 6 and 12, with two batches each.
 type stoppedMove struct {
 	*moving
 	futurePath string
 	want       []byte
 }
 
-func stopDuringMove(t *testing.T) *stoppedMove {
+// copyThreeSegments returns a move whose future replica has caught up. The log's segments begin at the same offsets.
+func copyThreeSegments(t *testing.T) *stoppedMove {
 	w := startMove(t)
 	future, _ := w.store.Future(movingTP)
 	for range 2 {
 		w.steps()
 		w.check(future.Roll())
+		w.check(w.p.log.local().Roll())
 		w.append(3)
 		w.append(3)
 		w.manager.mover.steps.Add(w.p)
 	}
 	w.steps()
-	stopped := &stoppedMove{w, future.Path(), w.records(w.p.log)}
+	return &stoppedMove{w, future.Path(), w.records(w.p.log)}
+}
+
+func stopDuringMove(t *testing.T) *stoppedMove {
+	w := copyThreeSegments(t)
 	w.shutDown(1)
-	return stopped
+	return w
 }
 
 func (w *stoppedMove) restart() {
 	before := w.image
-	w.openTwoDirs()
+	w.openTwoDirs(w.p.Config().Log)
 	w.connectController()
 	w.image = metadata.Empty()
 	w.apply(slices.Collect(before.Records())...)
@@ -112,6 +118,39 @@ func TestResumedMoveCopiesAgainWhatItsFutureReplicaHasLost(t *testing.T) {
 			})
 		}
 	}
+}
+
+// After a kill, recovery takes the raised offset for a gap, and the batch then overlaps the log's next batch.
+func TestResumedMoveCopiesAgainALastBatchWhoseBaseOffsetHasRisen(t *testing.T) {
+	w := copyThreeSegments(t)
+	w.append(3)
+	w.append(3)
+	w.want = w.records(w.p.log)
+	w.fs = w.fs.(*vfs.Mem).Kill()
+	w.edit(12, func(data []byte) []byte {
+		last := batch.Batch(data[batch.Batch(data).Size():])
+		last.SetBaseOffset(last.BaseOffset() + 1)
+		return data
+	})
+	w.restart()
+	w.finishWhole()
+}
+
+func TestResumedMoveVerifiesTheSegmentsThatItsLogHasOffloaded(t *testing.T) {
+	const offloadedTo = 12
+	w := copyThreeSegments(t)
+	config := *w.p.Config()
+	config.Log.Tiered = true
+	w.p.setConfig(&config)
+	w.manager.cfg.Store.Configure(movingTP, &config)
+	w.check(w.p.log.local().Offload(offloadedTo, 0))
+	w.shutDown(1)
+	w.remove(6, ".log", ".index", ".timeindex")
+	w.restart()
+
+	moved := w.finishMove()
+	wantEqual(t, "the log start offset", moved.LogStartOffset(), 0)
+	wantEqual(t, "the local log start offset", moved.LocalLogStartOffset(), offloadedTo)
 }
 
 func TestResumedMoveKeepsAnIntactFutureReplica(t *testing.T) {
