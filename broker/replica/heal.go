@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -106,7 +107,28 @@ func (p *Partition) AwaitsRepair() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	log := p.onlineLogLocked()
-	return log != nil && p.events.isHealing() && !slices.Contains(p.isr.committed, p.local) && log.AwaitsSegments()
+	if log == nil || !p.events.isHealing() || slices.Contains(p.isr.committed, p.local) {
+		return false
+	}
+	return p.delaysReassignmentLocked(log) || log.AwaitsSegments()
+}
+
+// addedRepairWait covers several attempts of a repair. It is limited, because some damage goes only with a truncation,
+// which the replica learns of by fetching.
+const addedRepairWait = 30 * time.Second
+
+// delaysReassignmentLocked reports whether a damaged replica that is being added waits although a repair has failed. Its
+// entry into the ISR can complete the reassignment, which removes the sources of the repair.
+func (p *Partition) delaysReassignmentLocked(log *storage.Log) bool {
+	// The repair of a compacted log waits until the replica has caught up.
+	if !slices.Contains(p.state.AddingReplicas, p.local) || p.config.Log.Compaction.Enabled || len(log.Damage()) == 0 {
+		p.following.damagedSince = time.Time{}
+		return false
+	}
+	if p.following.damagedSince.IsZero() {
+		p.following.damagedSince = time.Now()
+	}
+	return time.Since(p.following.damagedSince) < addedRepairWait
 }
 
 // damageErrorLocked makes the error for damaged records retriable if another replica can

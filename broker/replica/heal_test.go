@@ -80,6 +80,24 @@ func TestFollowerThatLacksASegmentWaitsForTheRepairOutsideOfTheISR(t *testing.T)
 	}
 }
 
+func TestDamagedReplicaDelaysItsReassignmentForALimitedTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHosted(t, healing)
+		h.write(timed(1), timed(1))
+		h.runStore()
+		h.damage(0)
+		h.elect(2, 2)
+		wantEqual(t, "a replica that is not being added waits", h.p().AwaitsRepair(), false)
+
+		h.change(assign(brokerIDs{1, 2}, brokerIDs{1}, brokerIDs{2}))
+		wantEqual(t, "an added replica waits", h.p().AwaitsRepair(), true)
+		time.Sleep(addedRepairWait - time.Second)
+		wantEqual(t, "it still waits", h.p().AwaitsRepair(), true)
+		time.Sleep(time.Second)
+		wantEqual(t, "it waits beyond the limit", h.p().AwaitsRepair(), false)
+	})
+}
+
 func TestFollowerThatCannotAppendStallsOnlyAnISRThatCouldDoWithoutIt(t *testing.T) {
 	h := newHosted(t, healing)
 	h.elect(2, 1, 2)

@@ -108,6 +108,8 @@ type followerState struct {
 	appendFailed bool
 	// joinSynced is set once this replica has synced its copy in order to join the ISR.
 	joinSynced bool
+	// damagedSince is when this replica, which a reassignment is adding, began to wait for a repair.
+	damagedSince time.Time
 	// unsavedStart is the log start offset that the leader has sent, until it is durable; then 0.
 	unsavedStart int64
 	// matchedIn is the last leader epoch in which this log was found to be a prefix of the
