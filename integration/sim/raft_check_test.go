@@ -223,6 +223,16 @@ func (k *raftChecks) doAllVotersKnowEachOther() bool {
 	return !slices.ContainsFunc(k.voters(), func(id protocol.NodeID) bool { return k.storedTo[k.c.node(id).disk()] < last.Index })
 }
 
+// mayElectLaggingStranger reports whether another voter lacks entries of a node, and has never met its disk. That voter
+// cannot tell the node from a late founder after a wipe, and so accepts its vote.
+func (k *raftChecks) mayElectLaggingStranger(n *raftNode) bool {
+	return slices.ContainsFunc(k.voters(), func(id protocol.NodeID) bool {
+		own, other := n.disk(), k.c.node(id).disk()
+		hasMet := k.replications[replication{own, other}] || k.replications[replication{other, own}]
+		return !hasMet && k.storedTo[other] < k.storedTo[own]
+	})
+}
+
 func (l *raftLife) readHeader(offset int64) (batch.Batch, error) {
 	defer l.n.c.interruptions.suspend()()
 	slice, err := l.metadata.Log.Read(offset, 1, l.metadata.Log.LEO(), true)

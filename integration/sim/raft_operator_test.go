@@ -154,6 +154,8 @@ func (o *raftOperator) replaceDisk(n *raftNode) {
 	// A single founder that reaches no other node would found a new cluster.
 	isOneOfSeveralFounders := c.mix.voters > 1 && slices.Contains(c.founders(), n)
 	isCareless := isOneOfSeveralFounders && (c.mix.kind != staticQuorum || !c.check.hasChangedVoters) && o.rng.IntN(3) > 0
+	// Only controllers that manage their votes wait for all voters before they start with an empty log.
+	isCareless = isCareless && (c.mix.kind == selfManagedQuorum || !c.check.mayElectLaggingStranger(n))
 	if isCareless {
 		n.install(asFounder)
 		o.step = "wait"
