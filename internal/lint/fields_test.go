@@ -20,7 +20,7 @@ func TestDataPathTypesGainNoFields(t *testing.T) {
 			tp topicID local events traffic writes tier remoteWakeups mu role err log config waiters move
 			truncations rewritten state isr highWatermark leading following`,
 		leading.Type:   `since from epochStart followers unflushedFrom unflushedTo acknowledgedTo recoveredTo backlog awaitsManifest replacingLog`,
-		following.Type: `leaderHighWatermark hasBacklog appendFailed joinSynced unsavedStart matchedIn kept`,
+		following.Type: `leaderHighWatermark hasBacklog appendFailed joinSynced damagedSince unsavedStart matchedIn kept`,
 		reflect.TypeFor[storage.Log](): `
 			fs opts now log owner damageReported swaps incomplete offloaded confirming auditing audits syncing
 			parentSynced incompleteSaved mu path cfg topicID segments leo logStart start offloadedTo oldest flushedTo
