@@ -27,10 +27,13 @@ type divergenceGuard struct {
 	fail *failure
 	// compared is set once a leader has repeated an entry of this log, or was asked to.
 	compared bool
+	// catchUpTerm is the newest term whose leader has sent entries of earlier terms.
+	catchUpTerm uint64
 }
 
 // check fails the engine if the append shows that the leader has a different history.
 func (g *divergenceGuard) check(r *raft.Raft, req *raft.AppendEntriesRequest) error {
+	g.noteCatchUp(req)
 	index, diverges := g.divergence(req.Entries, r.LastIndex())
 	// The term is read last: a deposed leader may lack what its successor has just committed.
 	if !diverges || req.Term < r.CurrentTerm() {
@@ -42,6 +45,14 @@ func (g *divergenceGuard) check(r *raft.Raft, req *raft.AppendEntriesRequest) er
 		"After a restore of all nodes, see docs/reference/snapshots.md#restore-all-nodes, and to follow the leader anyway, see docs/operate/runbook.md#a-lost-metadata-log", nodeOf(raft.ServerID(req.ID)), index)
 	g.fail.set(err)
 	return err
+}
+
+// noteCatchUp calls for one more comparison with each leader that has earlier entries which this log lacks. A voter
+// with the longer history can be elected, although this log has matched that of the previous leader.
+func (g *divergenceGuard) noteCatchUp(req *raft.AppendEntriesRequest) {
+	if req.Term > g.catchUpTerm && req.Entries[0].Term < req.Term {
+		g.catchUpTerm, g.compared = req.Term, false
+	}
 }
 
 // divergence finds an entry that differs from this log's of the same term, or that would replace

@@ -44,3 +44,32 @@ func TestLeaderMayReplaceOnlyEntriesThatWereNotApplied(t *testing.T) {
 		}
 	}
 }
+
+func TestVoterComparesItsLogOnceWithEachLeaderThatItMustCatchUpWith(t *testing.T) {
+	logs := newLogStore(newFakeDB(), time.Second, newFailure())
+	if err := logs.StoreLogs([]*raft.Log{{Index: 1, Term: 2, Type: raft.LogCommand}, {Index: 2, Term: 2, Type: raft.LogCommand}}); err != nil {
+		t.Fatal(err)
+	}
+	g, voter := &divergenceGuard{logs: logs}, new(raft.Raft)
+	for _, step := range []struct {
+		name            string
+		term, entryTerm uint64
+		asksToRepeat    bool
+	}{
+		{"the first leader continues the log", 2, 2, true},
+		{"it continues again", 2, 2, false},
+		{"a new leader sends its own first entry", 3, 3, false},
+		{"the next leader sends an earlier entry", 4, 2, true},
+		{"it sends that entry again", 4, 2, false},
+	} {
+		req := &raft.AppendEntriesRequest{
+			Term: step.term, PrevLogEntry: 2, PrevLogTerm: 2, Entries: []*raft.Log{{Index: 3, Term: step.entryTerm}},
+		}
+		if err := g.check(voter, req); err != nil {
+			t.Fatal(err)
+		}
+		if asks := g.askToRepeat(voter, req) != nil; asks != step.asksToRepeat {
+			t.Errorf("%s: the voter asks for a repetition: %t, want %t", step.name, asks, step.asksToRepeat)
+		}
+	}
+}

@@ -145,7 +145,17 @@ func TestVotersStartFromSnapshotsWithDifferentMetadata(t *testing.T) {
 	v.snapshot(v.Node(3))
 	v.restore()
 	start(v.Node(1), v.Node(2))
+	// The later epoch of node 3 causes an election, and its timeouts decide whether it wins that.
+	v.Node(3).Configure("controller.quorum.fetch.timeout.ms=40000")
 	check.Contains(t, v.Node(3).Refuses("a voter with later metadata"), "the metadata logs have diverged", "snapshots.md#restore-all-nodes")
+
+	v.restore()
+	start(v.Node(1), v.Node(2))
+	v.Node(3).Configure("controller.quorum.fetch.timeout.ms=300", "controller.quorum.election.timeout.ms=300")
+	v.Node(3).Launch()
+	v.Await("a voter to refuse node 3 as its leader", func() bool { return v.Node(1).Exited() || v.Node(2).Exited() })
+	check.Contains(t, v.Node(1).Log()+v.Node(2).Log(), "the metadata logs have diverged")
+	v.Node(3).Configure(undisturbed...)
 
 	v.restore()
 	check.Contains(t, v.newest(), v.Node(3).Data())
