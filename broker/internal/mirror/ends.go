@@ -45,7 +45,7 @@ func (s *syncer) readRunningEnds(ctx context.Context, copies []copiedTopic) (sou
 	ends := s.readEnds(ctx, c, topics)
 	maps.Copy(ends.failed, refused)
 	topics = slices.DeleteFunc(topics, func(t *kmsg.MetadataResponseTopic) bool { return ends.failed[*t.Topic] != nil })
-	return ends, s.source.checkLeaders(ctx, topics)
+	return ends, s.source.checkWithOtherBrokers(ctx, topics)
 }
 
 // readEnds reads the ends of all partitions of some topics. A partition without a leader costs only its own topic.

@@ -230,34 +230,6 @@ func (s *source) disconnectExcept(keep []string) {
 	}
 }
 
-// checkLeaders fails if a broker of the source no longer lists one that leads a partition of the topics. A broker that is
-// cut off from its cluster still names itself as the leader, with high watermarks that its successors have passed.
-func (s *source) checkLeaders(ctx context.Context, topics []*kmsg.MetadataResponseTopic) error {
-	leaders := make(map[int32]bool)
-	for _, t := range topics {
-		for _, p := range t.Partitions {
-			leaders[p.Leader] = true
-		}
-	}
-	for _, address := range slices.Sorted(maps.Values(s.brokers)) {
-		var resp *kmsg.MetadataResponse
-		err := s.with(ctx, address, func(conn peer.Conn) (err error) {
-			resp, err = s.describeTopics(ctx, conn, []string{})
-			return err
-		})
-		if err != nil {
-			continue // a broker that is down must not delay the others' partitions
-		}
-		for _, id := range slices.Sorted(maps.Keys(leaders)) {
-			if !slices.ContainsFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id }) {
-				s.seed = ""
-				return fmt.Errorf("broker %d of the source acts as a leader, but the broker at %s does not list it, so it may be cut off from its cluster", id, address)
-			}
-		}
-	}
-	return nil
-}
-
 // errTopicGone is for a topic that the source has deleted, or has created again.
 var errTopicGone = errors.New("the topic stays as it is here; copy it again with klamm mirror recopy, or fail it over")
 
