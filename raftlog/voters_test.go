@@ -129,8 +129,10 @@ func TestVotersReturnWithoutTheRecordsOfTheirChange(t *testing.T) {
 	})
 	for i, voters := range [][]int{{0, 1, 2, 3}, {0, 3}} {
 		d.name(voters...)
-		lead := d.propose(fmt.Sprint("change ", i), voters...)
-		d.await("the members to be the voters", d.engine(lead).Settled)
+		d.propose(fmt.Sprint("change ", i), 0, 1, 2, 3) // The leader may be among the removed voters.
+		d.await("the members to be the voters", func() bool {
+			return slices.ContainsFunc(voters, func(voter int) bool { return d.engine(voter).Settled() })
+		})
 	}
 	d.crash(0)
 	d.crash(3)
