@@ -246,12 +246,22 @@ func (b *backups) checkPartition(p *point.Point, t *point.Topic, index int32) []
 		return records
 	}
 	history := b.history[k]
+	if b.isHistoryBehind(history, partition.End) {
+		return records
+	}
 	history = history[:sort.Search(len(history), func(i int) bool { return history[i].BaseOffset() >= partition.End })]
 	want := lastValues(c.resolve(history, func(producerID int64) bool { return p.Commits(partition, producerID) }))
 	if got := lastValues(records); !maps.Equal(got, want) {
 		b.failf(p, "the compacted %s-%d has the state %q at offset %d, want %q", t.Name, index, without(got, want), partition.End, without(want, got))
 	}
 	return records
+}
+
+// isHistoryBehind reports whether the checks may not have seen a partition's last committed records. They read no log
+// of a broker that has survived a failed write, and its followers learn the high watermark later, if at all.
+func (b *backups) isHistoryBehind(history []batch.Batch, end int64) bool {
+	isComplete := len(history) > 0 && history[len(history)-1].NextOffset() >= end
+	return !isComplete && slices.ContainsFunc(b.w.brokers(), func(n *node) bool { return !n.dead() && n.inspectable() == nil })
 }
 
 // without returns the entries that another map lacks.
