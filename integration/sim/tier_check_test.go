@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -277,12 +278,15 @@ func (s *tiers) highestLEO(topic *metadata.Topic, p *metadata.Partition) (leo in
 	return leo
 }
 
-// mayLackEpochs reports whether a log is a follower's whose topic can have had tiering turned off and on.
-// Its start then moves back over remote records, whose epochs it learns when it leads or deletes segments.
+// mayLackEpochs reports whether a log is a follower's whose start can have moved back over remote records. It learns
+// their epochs when it leads or deletes segments. The start moves back when tiering is turned off and on, and when a
+// broker is killed after it has saved its epochs but not yet the start that retention has raised.
 func (c *checks) mayLackEpochs(k key, log *storage.Log) bool {
 	topic, _ := c.newest.TopicByID(k.topic)
 	p, _ := topic.Partition(k.partition)
-	return !safe(topic.Name) && p.Leader >= 0 && c.log(p.Leader, topic, p.ID) != log
+	hasRestarted := slices.ContainsFunc(c.w.brokers(), func(n *node) bool { return n.lives > 1 && c.log(n.id, topic, p.ID) == log })
+	canMoveBack := !safe(topic.Name) || (trimmed(topic.Name) && hasRestarted)
+	return canMoveBack && p.Leader >= 0 && c.log(p.Leader, topic, p.ID) != log
 }
 
 // contentFrom returns a replica's batches in both tiers, from an offset or its log start offset on.
