@@ -50,6 +50,9 @@ type node struct {
 	skew   atomic.Int64 // of its wall clock, in nanoseconds
 	// hang is closed when the writes to its disk go on. It is nil unless they hang.
 	hang chan struct{}
+	// excusedUntil is the end of the hold of an eviction that was right although all disks are slow.
+	excusedUntil time.Time
+
 	gone bool // it is lost, and does not start
 	// lastFailedLife is the number of the latest life in which the test has failed an operation of its disk, or 0.
 	lastFailedLife atomic.Int64

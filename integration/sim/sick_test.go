@@ -109,7 +109,7 @@ func (w *world) checkSickness(r *record.PartitionChange, img *metadata.Image) {
 	victim, cause := w.mix.victim, record.CauseOf(r)
 	isGuilty := w.mix.sickness == oneSlowDisk || w.mix.sickness == unreachable
 	evicted := evictedBy(cause)
-	if evicted != protocol.NoNode && (!isGuilty || evicted != victim) && !w.hasPeerThatHardlyHung(evicted) {
+	if evicted != protocol.NoNode && (!isGuilty || evicted != victim) && !w.isEvictionExcused(evicted) {
 		w.failf("the wrong broker is evicted, because node %d has %q: %s", victim, w.mix.sickness, cause)
 	}
 	topic, ok := img.TopicByID(r.TopicID)
@@ -126,6 +126,17 @@ func timeHangingAppend(l *life, _ string, _ []byte) (end func()) {
 		return func() {}
 	}
 	return l.hangingAppends.begin()
+}
+
+// isEvictionExcused reports whether a broker's disk is clearly slower than a peer's, or was so within the hold of its
+// eviction. The controller repeats an eviction during the hold, whatever the peers have noticed since.
+func (w *world) isEvictionExcused(id protocol.NodeID) bool {
+	const holdOfHangingDisk = 30 * time.Second
+	n := w.node(id)
+	if w.hasPeerThatHardlyHung(id) {
+		n.excusedUntil = time.Now().Add(holdOfHangingDisk)
+	}
+	return time.Now().Before(n.excusedUntil)
 }
 
 // hasPeerThatHardlyHung reports whether all disks are slow, but another broker has had too little to append to notice that.
