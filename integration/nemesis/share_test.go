@@ -17,13 +17,16 @@ const (
 	shareGroup     = "shared"
 	shareConsumers = 6
 	shareState     = "__share_group_state"
+	shareLock      = 5 * time.Second
+	// responseTransit is the longest time from the acquisition of a record until a busy client has read the response.
+	responseTransit = 500 * time.Millisecond
 )
 
 var shareSettings = []string{
 	"share.coordinator.state.topic.num.partitions=4",
 	"group.share.heartbeat.interval.ms=500", "group.share.min.heartbeat.interval.ms=100",
 	"group.share.session.timeout.ms=8000", "group.share.min.session.timeout.ms=1000",
-	"group.share.record.lock.duration.ms=5000", "group.share.min.record.lock.duration.ms=1000",
+	fmt.Sprint("group.share.record.lock.duration.ms=", shareLock.Milliseconds()), "group.share.min.record.lock.duration.ms=1000",
 	"group.share.delivery.count.limit=10",
 }
 
@@ -62,7 +65,7 @@ type recordAt struct {
 type delivery struct {
 	// accepting says that a consumer has sent an acceptance, which may have taken effect.
 	accepting bool
-	// confirmed is when a broker confirmed an acceptance. It is zero before.
+	// confirmed is when a broker first confirmed an acceptance. It is zero before.
 	confirmed time.Time
 }
 
@@ -182,12 +185,11 @@ func (c *shareConsumer) acknowledged(_ *kgo.Client, results kgo.ShareAckResults)
 
 // poll releases every tenth record at its first delivery, and accepts the others.
 func (c *shareConsumer) poll(ctx context.Context) {
-	var accepted []recordAt
+	var accepted []*kgo.Record
 	for _, r := range c.client.PollFetches(ctx).Records() {
-		at := recordAt{r.Partition, r.Offset}
-		if c.l.deliver(at) {
+		if c.l.deliver(recordAt{r.Partition, r.Offset}) {
 			r.Ack(kgo.AckAccept)
-			accepted = append(accepted, at)
+			accepted = append(accepted, r)
 		} else {
 			r.Ack(kgo.AckRelease)
 		}
@@ -197,9 +199,9 @@ func (c *shareConsumer) poll(ctx context.Context) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, at := range accepted {
-		if c.results[at.partition] {
-			c.l.confirm(at)
+	for _, r := range accepted {
+		if c.results[r.Partition] {
+			c.l.confirm(r)
 		}
 	}
 	clear(c.results)
@@ -219,18 +221,21 @@ func (l *shareLoad) deliver(at recordAt) (accept bool) {
 	return true
 }
 
-// confirm records a confirmed acceptance. A consumer accepts every redelivery, so a second
-// confirmation shows that the record was acquired again. A delivery alone would not: the
-// record may have waited in the client since before its lock expired.
-func (l *shareLoad) confirm(at recordAt) {
+// confirm records a confirmed acceptance, and reports a record that was acquired after an earlier confirmation.
+// A second confirmation alone does not show that. A record can wait in the client while its lock expires or is lost
+// with a leader epoch, and another consumer accepts it. Like Kafka, the broker then confirms the late acknowledgement
+// without any effect if the offset is below the start offset.
+func (l *shareLoad) confirm(r *kgo.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	d := l.records[at]
-	if !d.confirmed.IsZero() {
+	d := l.records[recordAt{r.Partition, r.Offset}]
+	received := r.AcquisitionDeadline().Add(-shareLock)
+	if d.confirmed.IsZero() {
+		d.confirmed = time.Now()
+	} else if after := received.Sub(d.confirmed); after > responseTransit {
 		l.findings = append(l.findings, fmt.Sprintf("offset %d of partition %d was delivered and accepted again, %v after its acceptance was confirmed",
-			at.offset, at.partition, time.Since(d.confirmed).Round(time.Millisecond)))
+			r.Offset, r.Partition, after.Round(time.Millisecond)))
 	}
-	d.confirmed = time.Now()
 }
 
 func (c *shareConsumer) kill() {
