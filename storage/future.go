@@ -257,12 +257,16 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 	return nil
 }
 
-// checkFutures sets aside the future replicas that are in their log's own directory, or that
-// belong to another topic of the same name.
+// checkFutures sets aside the future replicas that are in their log's own directory, that belong to another topic of
+// the same name, or that may have missed tombstones and cannot be emptied.
 func (s *Store) checkFutures() error {
 	for tp, future := range s.Futures() {
 		l, ok := s.Get(tp)
-		if !ok || (l.owner != future.owner && l.TopicID() == future.TopicID()) {
+		if !ok {
+			continue
+		}
+		isCopy := l.owner != future.owner && l.TopicID() == future.TopicID()
+		if isCopy && s.maybeRestartCopy(l, future) == nil {
 			continue
 		}
 		s.mu.Lock()
@@ -273,6 +277,21 @@ func (s *Store) checkFutures() error {
 		}
 	}
 	return nil
+}
+
+// maybeRestartCopy empties the future replica of a compacted log, unless one process has shut down both directories.
+// Tombstones wait for a future replica only while its directory is online. If one was removed meanwhile, the rest
+// of the copy would not delete the records that the future replica already has.
+func (s *Store) maybeRestartCopy(l, future *Log) error {
+	isCompacted := l.Config().Compaction.Enabled || l.CompactionState().FirstDirtyOffset > l.LocalLogStartOffset()
+	from, to := l.owner, future.owner
+	stayedOnline := from.clean && to.clean && from.cleanEpoch == to.cleanEpoch
+	if !isCompacted || stayedOnline || future.Size() == 0 {
+		return nil
+	}
+	s.log.Info().Str("path", future.Path()).
+		Msg("copying a compacted log again from its start, because its future replica was not shut down cleanly with it and may have missed tombstones")
+	return future.TruncateFullyAndStartAt(l.LogStartOffset())
 }
 
 // withoutSource decides about a copy whose log is not here, when that is to be created

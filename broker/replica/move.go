@@ -100,9 +100,6 @@ func (p *Partition) copyMore(buf []byte) (copyResult, []byte, error) {
 	if err := alignFuture(log, mv.future); err != nil {
 		return at, buf, err
 	}
-	if err := mv.maybeRestartCopy(log); err != nil {
-		return at, buf, err
-	}
 	// The future replica can keep segments that the log has offloaded.
 	mv.verifiedTo = max(mv.verifiedTo, min(localStart(log), mv.future.LocalLogStartOffset()))
 	mv.isVerified = mv.isVerified || mv.verifiedTo >= mv.future.LEO()

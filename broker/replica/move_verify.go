@@ -30,21 +30,9 @@ func (mv *move) verifyMore(log partitionLog, buf []byte) (read int, grown []byte
 	if isIntact {
 		return len(records), buf, nil
 	}
-	if err = mv.future.TruncateTo(mv.verifiedTo); err == nil {
-		err = mv.maybeRestartCopy(log)
-	}
+	err = mv.future.TruncateTo(mv.verifiedTo)
 	mv.isVerified = err == nil
 	return len(records), buf, err
-}
-
-// maybeRestartCopy empties the future replica of an earlier process if the log was cleaned beyond its end. Tombstones do not
-// wait for a future replica in a failed log directory, so the rest of the copy could lack those that delete its records.
-func (mv *move) maybeRestartCopy(log partitionLog) error {
-	disk := log.local()
-	if mv.isVerified || disk == nil || mv.future.Size() == 0 || disk.CompactionState().FirstDirtyOffset <= mv.future.LEO() {
-		return nil
-	}
-	return mv.future.TruncateFullyAndStartAt(log.LogStartOffset())
 }
 
 // mayFollow reports whether b can be the first batch of a log's copy from an offset on.

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -152,24 +151,6 @@ func TestResumedMoveVerifiesTheSegmentsThatItsLogHasOffloaded(t *testing.T) {
 	moved := w.finishMove()
 	wantEqual(t, "the log start offset", moved.LogStartOffset(), 0)
 	wantEqual(t, "the local log start offset", moved.LocalLogStartOffset(), offloadedTo)
-}
-
-func TestResumedMoveBeginsAgainIfItsLogWasCleanedBeyondTheCopy(t *testing.T) {
-	for cleanedTo, wantSegments := range map[int]int{18: 3, 21: 1} {
-		w := copyThreeSegments(t)
-		w.append(3)
-		w.check(w.p.log.local().Roll())
-		w.want = w.records(w.p.log)
-		w.shutDown(1)
-		file, err := w.fs.Create("/data8/cleaner-offset-checkpoint")
-		w.check(err)
-		_, err = file.WriteAt(fmt.Appendf(nil, "0\n1\nt1 0 %d\n", cleanedTo), 0)
-		w.check(errors.Join(err, file.Close()))
-		w.restart()
-		w.finishWhole()
-		// A new copy has no reason to roll.
-		wantEqual(t, fmt.Sprint("the segments after a cleaning up to ", cleanedTo), w.p.log.local().SegmentCount(), wantSegments)
-	}
 }
 
 func TestResumedMoveKeepsAnIntactFutureReplica(t *testing.T) {
