@@ -29,6 +29,8 @@ type backups struct {
 	looked time.Time
 	points map[point.ID]*point.Point
 	newest *point.Point
+	// written has the bucket's time of each point, as it was last listed.
+	written map[point.ID]time.Time
 	// keepFromMs is the time from which all points must stay.
 	keepFromMs int64
 	// lost is an object that a script has deleted.
@@ -80,6 +82,7 @@ func newBackups(w *world) *backups {
 	return &backups{
 		w: w, interval: w.between(200*time.Millisecond, time.Second), objectBytes: []int64{1 << 10, 200, 32 << 10, 4 << 10}[w.seed%4],
 		ends: map[key][]committedEnd{}, history: map[key][]batch.Batch{}, points: map[point.ID]*point.Point{}, newest: new(point.Point),
+		written: map[point.ID]time.Time{},
 	}
 }
 
@@ -105,6 +108,7 @@ func (b *backups) step() {
 	b.looked = time.Now()
 	listed, err := b.open().Points(b.w.done)
 	b.w.tiers.must(err)
+	b.forgetRewritten(listed)
 	known := len(b.points)
 	for _, l := range slices.Backward(listed) {
 		if b.points[l.ID] == nil && l.TimeMs >= b.keepFromMs { // a late request can write a point that has expired
@@ -130,6 +134,16 @@ func (b *backups) step() {
 		}
 	}
 	b.checkWhole(oldest)
+}
+
+// forgetRewritten forgets the expired points that a late request has written again, perhaps after their collection.
+func (b *backups) forgetRewritten(listed []point.Listed) {
+	for _, l := range listed {
+		if before, isKnown := b.written[l.ID]; isKnown && !before.Equal(l.Written) && l.TimeMs < b.keepFromMs {
+			delete(b.points, l.ID)
+		}
+		b.written[l.ID] = l.Written
+	}
 }
 
 func (b *backups) failf(p *point.Point, format string, args ...any) {
