@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -70,6 +71,17 @@ func (s *Store) CreateFuture(tp protocol.TopicPartition, dir *Dir) (*Log, error)
 	if err := s.dropFuture(tp); err != nil {
 		return nil, err
 	}
+	future, err := s.newFuture(tp, l, dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.shareMoveID(future); err != nil {
+		return nil, errors.Join(err, s.dropFuture(tp))
+	}
+	return future, nil
+}
+
+func (s *Store) newFuture(tp protocol.TopicPartition, l *Log, dir *Dir) (*Log, error) {
 	s.creating.Lock()
 	defer s.creating.Unlock()
 	future, err := s.newLog(dir, tp, retiredDirName(tp, protocol.NewUUID(), futureDirSuffix), l.TopicID())
@@ -104,12 +116,15 @@ func (s *Store) DropFuture(tp protocol.TopicPartition) error {
 
 func (s *Store) dropFuture(tp protocol.TopicPartition) error {
 	s.mu.Lock()
-	l := s.futures[tp]
+	source, l := s.logs[tp], s.futures[tp]
 	delete(s.futures, tp)
 	s.logCounts = nil
 	s.mu.Unlock()
 	if l == nil {
 		return nil
+	}
+	if source != nil {
+		source.forgetMoveID()
 	}
 	if l.owner.Err() != nil {
 		l.abandon()
@@ -144,7 +159,13 @@ func (s *Store) Replace(tp protocol.TopicPartition, future *Log, exchange func(r
 	if err := future.owner.raiseHighWatermark(tp, l.owner.savedHighWatermark(tp)); err != nil {
 		return err
 	}
-	return exchange(func() error { return s.replace(tp, l, future) })
+	if err := exchange(func() error { return s.replace(tp, l, future) }); err != nil {
+		return err
+	}
+	if now, _ := s.Get(tp); now == future {
+		future.forgetMoveID()
+	}
+	return nil
 }
 
 func (s *Store) replace(tp protocol.TopicPartition, l, future *Log) error {
@@ -257,41 +278,38 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 	return nil
 }
 
-// checkFutures sets aside the future replicas that are in their log's own directory, that belong to another topic of
-// the same name, or that may have missed tombstones and cannot be emptied.
+// checkFuture decides about the future replica of a log that was just opened. It sets aside a future replica that is in
+// the log's own directory, belongs to another topic of the same name, or may have missed tombstones.
+func (s *Store) checkFuture(tp protocol.TopicPartition, l *Log) error {
+	future, ok := s.Future(tp)
+	if !ok {
+		l.forgetMoveID()
+		return nil
+	}
+	if l.owner != future.owner && l.TopicID() == future.TopicID() {
+		if !future.mayLackTombstonesOf(l) {
+			_ = l.shareMoveID(future) // An error takes the directory offline, which ends the move.
+			return nil
+		}
+		s.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", future.Path()).
+			Msg("replica move cancelled: the compacted log was used without its future replica, which may have missed tombstones; start the move again")
+	}
+	l.forgetMoveID()
+	s.mu.Lock()
+	delete(s.futures, tp)
+	s.logCounts = nil
+	s.mu.Unlock()
+	return s.unlessFull(s.setAside(future.owner, future, tp))
+}
+
+// checkFutures calls checkFuture for every log of a store that is being opened.
 func (s *Store) checkFutures() error {
-	for tp, future := range s.Futures() {
-		l, ok := s.Get(tp)
-		if !ok {
-			continue
-		}
-		isCopy := l.owner != future.owner && l.TopicID() == future.TopicID()
-		if isCopy && s.maybeRestartCopy(l, future) == nil {
-			continue
-		}
-		s.mu.Lock()
-		delete(s.futures, tp)
-		s.mu.Unlock()
-		if err := s.unlessFull(s.setAside(future.owner, future, tp)); err != nil {
+	for tp, l := range s.logs {
+		if err := s.checkFuture(tp, l); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// maybeRestartCopy empties the future replica of a compacted log, unless one process has shut down both directories.
-// Tombstones wait for a future replica only while its directory is online. If one was removed meanwhile, the rest
-// of the copy would not delete the records that the future replica already has.
-func (s *Store) maybeRestartCopy(l, future *Log) error {
-	isCompacted := l.Config().Compaction.Enabled || l.CompactionState().FirstDirtyOffset > l.LocalLogStartOffset()
-	from, to := l.owner, future.owner
-	stayedOnline := from.clean && to.clean && from.cleanEpoch == to.cleanEpoch
-	if !isCompacted || stayedOnline || future.Size() == 0 {
-		return nil
-	}
-	s.log.Info().Str("path", future.Path()).
-		Msg("copying a compacted log again from its start, because its future replica was not shut down cleanly with it and may have missed tombstones")
-	return future.TruncateFullyAndStartAt(l.LogStartOffset())
 }
 
 // withoutSource decides about a copy whose log is not here, when that is to be created

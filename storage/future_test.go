@@ -453,45 +453,6 @@ func TestCleanStartDoesNotRecoverAFutureReplica(t *testing.T) {
 	expectEqual(t, "flushed to", future.FlushedTo(), 20)
 }
 
-func TestStartEmptiesAFutureReplicaThatMayHaveMissedTombstones(t *testing.T) {
-	for name, c := range map[string]struct {
-		// between runs another process after the clean shutdown.
-		between     func(*mover, StoreConfig)
-		isCompacted bool
-		isKept      bool
-	}{
-		"after a clean shutdown": {between: func(*mover, StoreConfig) {}, isCompacted: true, isKept: true},
-		"after a process without its directory": {isCompacted: true, between: func(w *mover, cfg StoreConfig) {
-			closeStore(t, openStore(t, w.fs, openDirs(t, w.fs, "/a"), cfg), 2)
-		}},
-		"after its directory has failed": {isCompacted: true, between: func(w *mover, cfg StoreConfig) {
-			s := openStore(t, w.fs, openDirs(t, w.fs, "/a", "/b"), cfg)
-			s.dirs[1].Fail(errors.New("the disk is gone"))
-			_ = s.Close(2, nil)
-		}},
-		"after a crash, which can hide a failure": {isCompacted: true, between: func(w *mover, cfg StoreConfig) {
-			openStore(t, w.fs, openDirs(t, w.fs, "/a", "/b"), cfg)
-		}},
-		"of a log that is not compacted": {isKept: true, between: func(w *mover, cfg StoreConfig) {
-			closeStore(t, openStore(t, w.fs, openDirs(t, w.fs, "/a"), cfg), 2)
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w, cfg := stoppedDuringMove(t), storeConfig()
-			logConfig := cfg.LogConfig("")
-			logConfig.Compaction.Enabled = c.isCompacted
-			cfg.LogConfig = func(string) LogConfig { return logConfig }
-			c.between(w, cfg)
-			w.fs = w.fs.Kill()
-			future, isMoving := openStore(t, w.fs, openDirs(t, w.fs, "/a", "/b"), cfg).Future(crashTP)
-			if !isMoving {
-				t.Fatal("the move is cancelled")
-			}
-			expectEqual(t, "whether the future replica has kept its records", future.LEO() > 0, c.isKept)
-		})
-	}
-}
-
 func TestFutureReplicaWithoutASourceDoesNotBecomeTheLogUnmarked(t *testing.T) {
 	w := stoppedDuringMove(t)
 	check(t, w.fs.RemoveAll("/a/"+crashTP.String()))

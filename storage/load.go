@@ -107,6 +107,9 @@ func (l *Log) loadLocked() error {
 	if err := l.checkLastSegmentLocked(entries); err != nil {
 		return err
 	}
+	if err := l.loadMoveID(entries); err != nil {
+		return err
+	}
 	epochsKnown, err := l.loadEpochs()
 	if err != nil {
 		return err

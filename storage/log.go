@@ -58,6 +58,8 @@ type Log struct {
 	parentSynced bool
 	// incompleteSaved is set while sidefile.Incomplete is durable. Guarded by syncing.
 	incompleteSaved bool
+	// moveID is the content of sidefile.Move, or zero without that file. Guarded by the store's changing.
+	moveID protocol.UUID
 	// fileOnVolume is the last segment file that was found on the directory's volume. Guarded by
 	// syncing.records.
 	fileOnVolume *segment.Handle

@@ -173,7 +173,7 @@ func (s *Store) openLate(tp protocol.TopicPartition, topicID protocol.UUID) (*Lo
 	if err != nil {
 		return nil, s.explainUnopened(copies, topicID, err)
 	}
-	return l, s.checkFutures()
+	return l, s.checkFuture(tp, l)
 }
 
 // explainUnopened returns the error of Create for an unopened partition.

@@ -55,6 +55,8 @@ var (
 	Incomplete = File{"klamm.incomplete", PartitionDir}
 	// SkippedStart has the offsets that the log start offset has passed only because they were missing.
 	SkippedStart = File{"klamm.skipped-start", PartitionDir}
+	// Move has the ID that a log shares with its future replica during a move between log directories.
+	Move = File{"klamm.move", PartitionDir}
 	// Tiered marks a log that has relied on remote storage.
 	Tiered = File{"klamm.tiered", PartitionDir}
 	// Loss describes the records that a replica has given up. It distinguishes their copy from a
