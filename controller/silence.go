@@ -140,8 +140,9 @@ func (a *activeState) unreachability(of incarnation, now time.Time) (string, boo
 	if !s.hasCurrentReport(now) || s.report.DiskHang > 0 {
 		return "", false
 	}
-	// Late heartbeats must not end an eviction, because a bad network delays them too.
-	if !s.reportsSteadily() && !isEvicted {
+	// Late heartbeats must not end an eviction, because a bad network or a slow commit delays them too.
+	isSteady := func(s *session) bool { return s.reportsSteadily() || isEvicted }
+	if !isSteady(s) {
 		return "", false
 	}
 	pinged := min(len(clusterstate.UnfencedPeers(a.pending, of.broker)), liveness.MaxPeers)
@@ -151,7 +152,7 @@ func (a *activeState) unreachability(of incarnation, now time.Time) (string, boo
 		w := a.sessions.of[id]
 		accused := w.report.Accused()
 		// A witness that reaches few of its peers, or has just been cut off, is itself the likely cause.
-		isCredible := w.hasCurrentReport(now) && w.reportsSteadily() && len(accused) <= max(pinged/2, 1)
+		isCredible := w.hasCurrentReport(now) && isSteady(w) && len(accused) <= max(pinged/2, 1)
 		if isCredible && slices.Contains(accused, peer) {
 			witnesses = append(witnesses, id)
 		}

@@ -385,6 +385,20 @@ func TestLateHeartbeatsDoNotEndAnEviction(t *testing.T) {
 	})
 }
 
+func TestSlowCommitsDoNotEndAnEviction(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3}, func(w *reporters) {
+		w.place([]int32{3, 1, 2})
+		w.cutOff(time.Second)
+		for range 20 {
+			time.Sleep(time.Second) // No broker sends a heartbeat while it awaits a response.
+			w.report(2*time.Second, map[int32]liveness.Report{1: w.accusing(3), 2: w.accusing(3), 3: {}})
+		}
+		if got := w.rejoin(3); got != protocol.ErrIneligibleReplica {
+			t.Errorf("a proposal to readmit the broker gets %v", got)
+		}
+	})
+}
+
 func TestBrokerThatCannotReachItsLeaderIsNoSecondCopy(t *testing.T) {
 	withReportersAtMinISR(t, 1, []int32{1, 2, 3}, func(w *reporters) {
 		w.place([]int32{1, 3}, []int32{2, 3})
