@@ -75,6 +75,30 @@ func TestFollowerThatKeepsUpJoinsUnderSteadyWrites(t *testing.T) {
 	})
 }
 
+// A follower adopts the log start offset only up to the high watermark, which stands still below the minimum ISR.
+func TestFollowerJoinsALeaderWhoseLogStartRoseAtItsElection(t *testing.T) {
+	withFollowerOutsideISR(t, 2, func(j *joining) {
+		j.write()
+		j.expect(0, 0)
+		j.log.start = 5
+		after := registration(1, 1, 1, 2)
+		after.ISR, after.PartitionEpoch = []protocol.NodeID{1}, 2
+		j.partition.become(after, actionLead, j.log, 0)
+		req := FetchRequest{Offset: 10, Replica: 2, ReplicaEpoch: 12, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}
+		for range 2 {
+			fetched, err := j.partition.Fetch(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			req.LogStartOffset = min(fetched.LogStartOffset, fetched.HighWatermark)
+		}
+		synctest.Wait()
+		if len(j.controller.requests) != 1 {
+			t.Errorf("%d proposals for a follower that begins at %d", len(j.controller.requests), req.LogStartOffset)
+		}
+	})
+}
+
 func TestEvictedFollowerJoinsOnlyAnISRThatNeedsIt(t *testing.T) {
 	for minInSync, want := range map[int]struct {
 		highWatermark int64
