@@ -292,7 +292,8 @@ func (s *Store) checkFuture(tp protocol.TopicPartition, l *Log) error {
 			return nil
 		}
 		s.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", future.Path()).
-			Msg("replica move cancelled: the compacted log was used without its future replica, which may have missed tombstones; start the move again")
+			Msg("replica move cancelled: the compacted log was used without its future replica, which may have missed tombstones; "+
+				"remove the stray copy with klamm storage log strays, and start the move again")
 	}
 	l.forgetMoveID()
 	s.mu.Lock()

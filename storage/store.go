@@ -433,7 +433,7 @@ func (s *Store) setAside(d *Dir, l *Log, tp protocol.TopicPartition) error {
 		return s.dirFailed(d, err)
 	}
 	s.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", path).
-		Msg("log is not assigned to this broker, renamed it to a stray directory")
+		Msg("log is not a replica of this broker, renamed it to a stray directory")
 	return nil
 }
 
