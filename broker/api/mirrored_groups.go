@@ -128,12 +128,21 @@ func (h *Shares) addStartOffsets(ctx context.Context, positions []mirrorgroups.P
 	}
 	failed := make(map[mirrorgroups.Text]error)
 	for i, summary := range h.Service.Summaries(ctx, keys) {
-		shares[i].Offset = summary.StartOffset
+		shares[i].Offset = shareOffset(*shares[i], summary.StartOffset)
 		if summary.Err != nil {
 			failed[shares[i].Group] = summary.Err
 		}
 	}
 	return failed
+}
+
+// shareOffset returns the offset of a share group's position. An unfinished copy may have been replacing a higher
+// start offset of the group's own, which must not pass for a copy.
+func shareOffset(p mirrorgroups.Position, startOffset int64) int64 {
+	if p.Stale && p.Offset != mirrorgroups.NoOffset {
+		return min(p.Offset, startOffset)
+	}
+	return startOffset
 }
 
 func (h *Shares) writeMirrored(ctx context.Context, _ *server.Request, in mirrorgroups.WriteRequest) (result mirrorgroups.WriteResult, _ error) {

@@ -57,7 +57,8 @@ func (t *turn) subscribedCopies(g *modernGroup) (subscribed topicSets) {
 	return subscribed
 }
 
-// appendShares adds a share group's partitions in some mirrored topics.
+// appendShares adds a share group's partitions in some mirrored topics. Only an unfinished copy has an offset, which
+// is the offset that it was to set.
 func (g *modernGroup) appendShares(all []mirrorgroups.Position, topics map[string]MirroredTopic) []mirrorgroups.Position {
 	for _, topic := range g.share.initialized.sorted() {
 		if topics[topic.TopicName].ID != topic.TopicID {
@@ -65,9 +66,13 @@ func (g *modernGroup) appendShares(all []mirrorgroups.Position, topics map[strin
 		}
 		for _, partition := range topic.Partitions {
 			key := mirrorgroups.Key{Group: mirrorgroups.Text(g.name), Topic: topic.TopicName, Partition: partition, Share: true}
-			p := g.share.origins[sharePartition{topic.TopicID, partition}].position(key)
+			stored := g.share.origins[sharePartition{topic.TopicID, partition}]
+			p := stored.position(key)
 			p.InUse = g.isSubscribed(topic.TopicName)
 			p.Stale = !p.IsOwn() && g.share.initializing.has(topic.TopicID, partition) // its last copy is unfinished
+			if p.Stale {
+				p.Offset = stored.sourceOffset
+			}
 			all = append(all, p)
 		}
 	}

@@ -92,6 +92,17 @@ func TestShareMemberOfAnotherTopicLeavesACopiedStartOffsetToTheMirror(t *testing
 	s.mustStand(mirrorgroups.Copied, 0)
 }
 
+func TestUnfinishedCopyOfAStartOffsetKeepsItsOffset(t *testing.T) {
+	s := newMirroredScript(t, true)
+	s.mustChange(mirrorgroups.Copy, mirrorgroups.Position{Offset: 100})
+	s.use()
+	lowered := mirrorgroups.Position{Key: mirrorgroups.Key{Group: "g", Topic: "t", Share: true}, Offset: 90}
+	s.call(ChangeMirrored{Topics: s.topics, Changes: []mirrorgroups.Change{{Action: mirrorgroups.Replace, Position: lowered}}})
+	if all := s.positions(); len(all) != 1 || !all[0].Stale || all[0].Offset != 90 {
+		t.Errorf("before the share coordinator has responded, the position is %+v", all)
+	}
+}
+
 func TestPositionRemembersWhereTheCopyStoodWhenItsGroupMoved(t *testing.T) {
 	for _, share := range []bool{false, true} {
 		t.Run(fmt.Sprint("share ", share), func(t *testing.T) {
