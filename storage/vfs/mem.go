@@ -54,6 +54,11 @@ type node struct {
 	data     []byte
 	synced   []byte
 	unsynced []write
+
+	// cloned is the node's copy in the last result of Kill. A map could not hold all copies, because the
+	// simulation's runtime limits the keys that differ only in their addresses.
+	cloned     *node
+	clonedInto *Mem
 }
 
 // dirOp is one change of a directory: remove, then add; either may be "".

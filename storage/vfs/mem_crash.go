@@ -22,7 +22,9 @@ func (m *Mem) Crash(rng *rand.Rand) *Mem {
 func (m *Mem) Kill() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &Mem{root: m.root.clone(map[*node]*node{}), locked: map[string]bool{}, now: m.now}
+	next := &Mem{locked: map[string]bool{}, now: m.now}
+	next.root = m.root.clone(next)
+	return next
 }
 
 func (n *node) crash(rng *rand.Rand) *node {
@@ -60,22 +62,26 @@ func (n *node) crash(rng *rand.Rand) *node {
 	return out
 }
 
-// clone copies a node with all that it refers to. copies keeps the nodes that have several names shared.
-func (n *node) clone(copies map[*node]*node) *node {
-	if n == nil || copies[n] != nil {
-		return copies[n]
+// clone copies a node with all that it refers to. A node with several names gets one copy in the new file system.
+func (n *node) clone(into *Mem) *node {
+	if n == nil {
+		return nil
+	}
+	if n.clonedInto == into {
+		return n.cloned
 	}
 	out := new(*n)
-	copies[n] = out
+	out.clonedInto, out.cloned = nil, nil
+	n.clonedInto, n.cloned = into, out
 	out.data, out.synced, out.unsynced = slices.Clone(n.data), slices.Clone(n.synced), slices.Clone(n.unsynced)
 	out.entries, out.durable, out.dirOps = maps.Clone(n.entries), maps.Clone(n.durable), slices.Clone(n.dirOps)
 	for _, names := range []map[string]*node{out.entries, out.durable} {
 		for name, child := range names {
-			names[name] = child.clone(copies)
+			names[name] = child.clone(into)
 		}
 	}
 	for i, op := range out.dirOps {
-		out.dirOps[i].node = op.node.clone(copies)
+		out.dirOps[i].node = op.node.clone(into)
 	}
 	return out
 }
