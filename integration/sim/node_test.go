@@ -361,6 +361,9 @@ func (n *node) end(rest *vfs.Mem, lostPower bool) {
 	if l == nil {
 		return
 	}
+	if n.w.tiers != nil {
+		n.w.tiers.noteSavedDeletions(rest)
+	}
 	n.w.tracef("node %d ends", n.id)
 	defer n.w.interruptions.suspend()()
 	// Time passes if remember waits for the lock of an interrupted goroutine. Nothing that the process does

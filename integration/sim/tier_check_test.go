@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/memstore"
@@ -24,6 +25,7 @@ import (
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/protocol/server"
 	"github.com/klamm/klamm/storage"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // tiers is the bucket, and what the checks know of it.
@@ -43,8 +45,10 @@ type tiers struct {
 	partitions map[key]*tieredPartition
 	timestamps map[string]time.Time // by value
 	compared   map[string]bool      // keys of segments
-	// seenDeleted has the topics whose deletion a broker has applied.
-	seenDeleted map[protocol.UUID]bool
+	// seenDeleted has the broker processes that have applied each topic's deletion.
+	seenDeleted map[protocol.UUID][]*life
+	// savedDeleted has the deletions that a broker had saved when it ended.
+	savedDeleted map[protocol.UUID]bool
 
 	// written has the highest end offset that any disk has had in each partition of trimmedBySize.
 	written   map[int32]int64
@@ -62,7 +66,7 @@ type tieredPartition struct {
 
 func newTiers(w *world) *tiers {
 	s := &tiers{w: w, bucket: memstore.New(), source: memstore.New(), wrongBucket: memstore.New(), partitions: map[key]*tieredPartition{}, timestamps: map[string]time.Time{}, compared: map[string]bool{}}
-	s.direct, s.seenDeleted = s.bucket.Direct(), map[protocol.UUID]bool{}
+	s.direct, s.seenDeleted, s.savedDeleted = s.bucket.Direct(), map[protocol.UUID][]*life{}, map[protocol.UUID]bool{}
 	s.written = map[int32]int64{}
 	s.bucket.Seed(w.seed)
 	s.heal()
@@ -99,10 +103,23 @@ func (s *tiers) noteDeletions() {
 		l.applied = l.broker.Image()
 		for topic := range cmp.Or(before, l.applied).Topics() {
 			if _, exists := l.applied.TopicByID(topic.ID); !exists {
-				s.seenDeleted[topic.ID] = true
+				s.seenDeleted[topic.ID] = append(s.seenDeleted[topic.ID], l)
 			}
 		}
 	}
+}
+
+// noteSavedDeletions finds the deletions that an ending broker process leaves to its successor.
+func (s *tiers) noteSavedDeletions(disk *vfs.Mem) {
+	saved, _ := sidefile.DeletedTopics.Read(disk, root) // Without the file, nothing is saved.
+	for id := range s.seenDeleted {
+		s.savedDeleted[id] = s.savedDeleted[id] || strings.Contains(string(saved), id.String())
+	}
+}
+
+// remembersDeletion reports whether a broker knows that a topic was deleted.
+func (s *tiers) remembersDeletion(id protocol.UUID) bool {
+	return s.savedDeleted[id] || slices.ContainsFunc(s.seenDeleted[id], func(l *life) bool { return l.n.running() == l })
 }
 
 // remoteReport returns what a serving broker tells klamm backup status. It is empty while the broker
@@ -387,10 +404,10 @@ func (s *tiers) unsettled() string {
 			}
 		}
 	}
-	// If all brokers have missed a deletion, health reports the objects, and they wait for an operator.
+	// If all brokers have missed a deletion, or have ended before they could save it, health reports the objects, and they wait for an operator.
 	// With disk errors, a broker can fail to save a deletion, and then skip its record with a snapshot of the metadata.
 	for id := range s.w.check.deleted {
-		if (!s.seenDeleted[id] || s.w.mix.diskErrors) && strings.Contains(fmt.Sprint(unknown), id.String()) {
+		if (!s.remembersDeletion(id) || s.w.mix.diskErrors) && strings.Contains(fmt.Sprint(unknown), id.String()) {
 			for _, o := range s.list(s.cluster().TopicPrefix(id)) {
 				needed[o.Key] = true
 			}
