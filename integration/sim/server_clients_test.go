@@ -103,10 +103,19 @@ func (v *visitor) config() client.Config {
 	if v.port == securePort && v.user != "" {
 		cfg.SASL = plain.Auth{User: v.user, Pass: v.user}.AsMechanism()
 	}
-	cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+	cfg.Dial = v.dialer(func(nc net.Conn) net.Conn { return nc })
+	return cfg
+}
+
+// dialer connects to the visitor's listener. wrap gets the socket, below any TLS.
+func (v *visitor) dialer(wrap func(net.Conn) net.Conn) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, _ string) (net.Conn, error) {
 		nc, err := v.dialSocket(ctx)
-		if err != nil || v.port != securePort || v.run.certificates == nil {
-			return nc, err
+		if err != nil {
+			return nil, err
+		}
+		if nc = wrap(nc); v.port != securePort || v.run.certificates == nil {
+			return nc, nil
 		}
 		secured, err := tlsconn.New(nc, func(nc net.Conn) (*tls.Conn, error) {
 			conn := tls.Client(nc, v.run.certificates.client)
@@ -118,7 +127,6 @@ func (v *visitor) config() client.Config {
 		}
 		return secured, nil
 	}
-	return cfg
 }
 
 // exposure is what the test knows of a connection that has failed.
@@ -128,6 +136,8 @@ type exposure struct {
 	isEstablished bool
 	// sessionMayHaveEnded is set if the server may have read a request after the end of the SASL session.
 	sessionMayHaveEnded bool
+	// hadLongWrite is set if a request was incomplete for so long that a full node may replace the connection.
+	hadLongWrite bool
 }
 
 // checkFailure is invariant 13 for a well-behaved client. Its connection may fail only for a documented limit that the
@@ -140,7 +150,7 @@ func (v *visitor) checkFailure(e exposure, err error) {
 	case isTimeout(err):
 		s.w.failf("invariant 13: %s gets no response from node %d within %v: %v", v.name, v.node.id, patience, err)
 	case v.wrap != nil:
-	case wasFull && !e.isEstablished:
+	case wasFull && (!e.isEstablished || e.hadLongWrite):
 	case wasFull && v.port == securePort && s.limits.maxConnections != server.Unlimited: // The inter-broker listener displaces it.
 	case e.sessionMayHaveEnded && v.port == securePort && s.limits.session > 0:
 	default:
@@ -168,6 +178,29 @@ type clientConn struct {
 	hasAbandoned atomic.Bool
 	// wasSlow is set once a request has taken longer than the part of a SASL session that follows its renewal time.
 	wasSlow atomic.Bool
+	writes  *timedWrites
+}
+
+// timedWrites notices the writes that wait for a node's memory, which the node does not count as activity.
+type timedWrites struct {
+	net.Conn
+	// since is the beginning of the current write as a wait.Stamp, or 0.
+	since   atomic.Int64
+	hadLong atomic.Bool
+}
+
+func (c *timedWrites) Write(p []byte) (int, error) {
+	c.since.Store(wait.Stamp(time.Now()))
+	n, err := c.Conn.Write(p)
+	c.hadLong.Store(c.hasLong())
+	c.since.Store(0)
+	return n, err
+}
+
+func (c *timedWrites) hasLong() bool {
+	const expendableAfter = 5 * time.Second
+	since := c.since.Load()
+	return c.hadLong.Load() || (since != 0 && time.Since(wait.FromStamp(since)) >= expendableAfter)
 }
 
 // connect returns nil if the connection has failed.
@@ -177,13 +210,17 @@ func (v *visitor) connect(cfg client.Config) *clientConn {
 	if cfg.SASL != nil {
 		cfg.SASL = &countedLogins{Mechanism: cfg.SASL, run: v.run}
 	}
-	began := time.Now()
+	began, writes := time.Now(), new(timedWrites)
+	cfg.Dial = v.dialer(func(nc net.Conn) net.Conn {
+		writes.Conn = nc
+		return writes
+	})
 	conn, err := client.Dial(ctx, addressOfPort(v.node.id, v.port), cfg)
 	if err != nil {
 		v.checkFailure(exposure{began: began}, err)
 		return nil
 	}
-	return &clientConn{Conn: conn, began: began}
+	return &clientConn{Conn: conn, began: began, writes: writes}
 }
 
 // countedLogins counts the logins of a connection after its first.
@@ -222,7 +259,12 @@ func (v *visitor) request(c *clientConn, p probe, timeout time.Duration) bool {
 	case c.hasAbandoned.Load() && isTimeout(cause):
 		// The end of a context has interrupted a write, the renewal of the login, or a serial request.
 	default:
-		v.checkFailure(exposure{began: c.began, isEstablished: true, sessionMayHaveEnded: c.wasSlow.Load()}, cmp.Or(cause, err))
+		v.checkFailure(exposure{
+			began:               c.began,
+			isEstablished:       true,
+			sessionMayHaveEnded: c.wasSlow.Load(),
+			hadLongWrite:        c.writes.hasLong(),
+		}, cmp.Or(cause, err))
 	}
 	return false
 }
