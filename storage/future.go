@@ -291,8 +291,9 @@ func (s *Store) checkFuture(tp protocol.TopicPartition, l *Log) error {
 			_ = l.shareMoveID(future) // An error takes the directory offline, which ends the move.
 			return nil
 		}
+		_ = future.saveMoveID(staleMoveID) // Even without the mark, the move must not continue.
 		s.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", future.Path()).
-			Msg("replica move cancelled: the compacted log was used without its future replica, which may have missed tombstones; "+
+			Msg("replica move cancelled: the compacted log was used without its future replica, which may have missed tombstones; " +
 				"remove the stray copy with klamm storage log strays, and start the move again")
 	}
 	l.forgetMoveID()

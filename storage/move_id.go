@@ -14,6 +14,17 @@ import (
 // A log and its future replica therefore store the same ID in sidefile.Move, and the log forgets the ID as soon as it is
 // without the future replica. A future replica without an ID is trusted, because Kafka and earlier releases write none.
 
+// staleMoveID marks a stray that was a future replica and may have missed tombstones. protocol.NewUUID never returns it.
+var staleMoveID = protocol.UUID{15: 1}
+
+func parseMoveID(data []byte) protocol.UUID {
+	id, err := protocol.ParseUUID(strings.TrimSpace(string(data)))
+	if err != nil {
+		return protocol.NewUUID() // A damaged file matches no other file.
+	}
+	return id
+}
+
 // loadMoveID reads sidefile.Move while the log is being opened.
 func (l *Log) loadMoveID(entries []vfs.Entry) error {
 	if !sidefile.Move.IsAmong(entries) {
@@ -23,9 +34,7 @@ func (l *Log) loadMoveID(entries []vfs.Entry) error {
 	if err != nil {
 		return err
 	}
-	if l.moveID, err = protocol.ParseUUID(strings.TrimSpace(string(data))); err != nil {
-		l.moveID = protocol.NewUUID() // A damaged file matches no other file.
-	}
+	l.moveID = parseMoveID(data)
 	return nil
 }
 

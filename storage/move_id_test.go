@@ -72,8 +72,8 @@ func TestStartSetsAsideAFutureReplicaThatMayHaveMissedTombstones(t *testing.T) {
 			if isMoving {
 				expectEqual(t, "the end of the future replica", future.LEO(), 20)
 				expectEqual(t, "the strays", len(strays), 0)
-			} else {
-				expectEqual(t, "the strays", len(strays), 1)
+			} else if len(strays) != 1 || !strays[0].MayLackTombstones {
+				t.Errorf("the strays are %+v", strays)
 			}
 		})
 	}

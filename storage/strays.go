@@ -30,6 +30,8 @@ type Stray struct {
 	RecordBytes int64
 	// Loss is set if this is not a whole log, but the record of a loss (kept.go).
 	Loss *Loss
+	// MayLackTombstones is set for the future replica of a cancelled move, which can have keys that were deleted since.
+	MayLackTombstones bool
 	// Err is set by Store.Strays if the directory cannot be read. Only its name is known then.
 	Err error
 }
@@ -159,6 +161,13 @@ func (s *Stray) look(fsys vfs.FS) error {
 			if s.Loss = new(Loss); err != nil || json.Unmarshal(data, s.Loss) != nil {
 				*s.Loss = Loss{Reason: sidefile.Loss.Name + " is unreadable", Time: info.Modified}
 			}
+		}
+		if e.Name == sidefile.Move.Name {
+			data, err := vfs.ReadFile(fsys, path)
+			if err != nil {
+				return err
+			}
+			s.MayLackTombstones = parseMoveID(data) == staleMoveID
 		}
 		if e.Name == checkpoint.PartitionMetadataFile {
 			data, err := vfs.ReadFile(fsys, path)

@@ -132,14 +132,14 @@ func (p *Partition) undoesCompactionLocked(offset int64) bool {
 	return log != nil && offset < max(p.highWatermark, log.CompactionState().FirstDirtyOffset)
 }
 
-// maybeResetCompactedLog empties a compacted log for which tombstones may not have waited. The log of a replica that
-// is being added may be from an earlier assignment: the broker misses that removal if it was down, or if one delta
-// merges it with the addition. A stray or a future replica may have replaced a lost log.
-func (m *Manager) maybeResetCompactedLog(p *Partition, log partitionLog, after *metadata.Partition) error {
+// maybeResetAddingReplica empties the compacted log of a replica that is being added, if the
+// log may be from an earlier assignment: tombstones did not wait for it in between. The broker
+// misses that removal if it was down, or if one delta merges it with the addition.
+func (m *Manager) maybeResetAddingReplica(p *Partition, log partitionLog, after *metadata.Partition) error {
 	if !m.beginReset(p, log, after) {
 		return nil
 	}
-	err := m.jobs.run(p.tp, func() error { return m.resetCompactedLog(p, log, after) })
+	err := m.jobs.run(p.tp, func() error { return m.resetAddingReplica(p, log, after) })
 	if err == nil { // otherwise the next attempt sees whether the log is empty
 		m.missedTombstones.remove(p)
 	}
@@ -154,8 +154,7 @@ func (m *Manager) beginReset(p *Partition, log partitionLog, after *metadata.Par
 	// A removal bumps the leader epoch. A removal and an addition bump the partition epoch twice.
 	mayHaveLeft := p.state.PartitionEpoch < 0 ||
 		(after.PartitionEpoch >= p.state.PartitionEpoch+2 && after.LeaderEpoch > p.state.LeaderEpoch)
-	isReplacement := m.recovery.takeReplacement(p)
-	mayHaveMissedTombstones := m.missedTombstones.remove(p) || (adding && mayHaveLeft) || isReplacement
+	mayHaveMissedTombstones := m.missedTombstones.remove(p) || (adding && mayHaveLeft)
 	if !mayHaveMissedTombstones || !p.config.Log.Compaction.Enabled || log.LEO() <= log.LogStartOffset() {
 		return false
 	}
@@ -171,7 +170,7 @@ func (m *Manager) beginReset(p *Partition, log partitionLog, after *metadata.Par
 	return true
 }
 
-func (m *Manager) resetCompactedLog(p *Partition, log partitionLog, after *metadata.Partition) error {
+func (m *Manager) resetAddingReplica(p *Partition, log partitionLog, after *metadata.Partition) error {
 	p.lockAfterRewrite()
 	defer p.mu.Unlock()
 	if start, end := log.LogStartOffset(), log.LEO(); after.UncleanEpoch > max(log.EpochFor(end-1), 0) {
@@ -183,6 +182,6 @@ func (m *Manager) resetCompactedLog(p *Partition, log partitionLog, after *metad
 		}
 	}
 	m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
-		Msg("restarting the copy of a compacted replica that may have missed tombstones")
+		Msg("restarting the copy of a compacted replica that a reassignment adds")
 	return p.truncateLocked(log.TruncateFullyAndStartAt, log.LogStartOffset())
 }

@@ -51,36 +51,6 @@ func TestMovingReplicaReportsNoCompaction(t *testing.T) {
 	}
 }
 
-func TestCompactedStrayThatReplacesALostLogStartsOverUnlessItIsNeeded(t *testing.T) {
-	inELR := func(c *record.PartitionChange) { c.ELR = brokerIDs{1} }
-	for name, c := range map[string]struct {
-		before, after func(*hosted)
-		wantLEO       int64
-	}{
-		"there is a leader":          {wantLEO: 0},
-		"there is no leader":         {before: func(h *hosted) { h.elect(protocol.NoNode, 2) }, wantLEO: 2},
-		"there is a leader again":    {before: func(h *hosted) { h.elect(protocol.NoNode, 2) }, after: func(h *hosted) { h.elect(2, 2) }},
-		"it is in the ELR":           {before: func(h *hosted) { h.change(inELR) }, wantLEO: 2},
-		"the topic is not compacted": {before: func(h *hosted) { h.topic.Log.Compaction.Enabled = false }, wantLEO: 2},
-	} {
-		t.Run(name, func(t *testing.T) {
-			h := newHosted(t)
-			h.reconfigure(func(c *TopicConfig) { c.Log.Compaction.Enabled = true })
-			h.write(timed(1, 2))
-			h.elect(2, 2)
-			if c.before != nil {
-				c.before(h)
-			}
-			noError(t, h.store.SetAside(h.p().tp))
-			h.restart(h.image)
-			if c.after != nil {
-				c.after(h)
-			}
-			wantEqual(t, "the LEO", h.log().LEO(), c.wantLEO)
-		})
-	}
-}
-
 func TestAddedCompactedReplicaStartsOverOnlyIfItMayHaveLeftAndIsNotNeeded(t *testing.T) {
 	add := func(c *record.PartitionChange) { c.AddingReplicas = brokerIDs{1} }
 	elect := func(leader protocol.NodeID, isr ...protocol.NodeID) func(*record.PartitionChange) {

@@ -29,8 +29,6 @@ type origin struct {
 	neverWritten bool
 	// reached is an offset that the log had reached and has lost, or 0.
 	reached int64
-	// isReplacement is set if the log was missing, and a stray or a future replica has taken its place.
-	isReplacement bool
 }
 
 // startup is what this broker knows of the previous broker process.
@@ -206,15 +204,7 @@ func (r *storeRecovery) openLog(p *Partition, after *metadata.Partition) (partit
 	if missing || replacesUnopened || wasIncomplete {
 		err = disk.MarkIncomplete()
 	}
-	if missing && disk.LEO() > disk.LogStartOffset() {
-		r.startup.unconfirmed.update(p, func(o *origin) { o.isReplacement = true })
-	}
 	return log, checkpointed, err
-}
-
-func (r *storeRecovery) takeReplacement(p *Partition) (isReplacement bool) {
-	r.startup.unconfirmed.update(p, func(o *origin) { isReplacement, o.isReplacement = o.isReplacement, false })
-	return isReplacement
 }
 
 // forgetOrigin ends the doubt about a replica.

@@ -58,9 +58,9 @@
 //	rewritten           The log is being truncated, or  fetching, changes of      the disk work has ended.
 //	(rewrite.go)        exchanged for its moved copy.   role; producers wait
 //
-//	missedTombstones    A compacted log may be from an  fetching, once the        the log has been emptied, or
-//	(compaction.go)     earlier assignment, or has      partition has a leader    the replica is in the ISR or
-//	                    replaced a lost log.                                      the ELR.
+//	missedTombstones    An added replica has a          fetching, once the        the log has been emptied, or
+//	(compaction.go)     compacted log that may be from  partition has a leader    the replica is in the ISR or
+//	                    an earlier assignment.                                    the ELR.
 //
 //	untruncated         A follower cannot keep a copy   fetching                  a copy succeeds, or the leader
 //	(kept.go)           of the records to truncate.                               changes.

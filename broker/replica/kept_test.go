@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/internal/logfile/bootfile"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
@@ -212,6 +213,18 @@ func TestStrayReturnsWithItsTopicID(t *testing.T) {
 	report := n.manager.LogReport()
 	if len(report.Logs) != 1 || report.Logs[0].End != (logreport.End{LastEpoch: 0, LEO: 6}) || report.Logs[0].State != logreport.Incomplete {
 		t.Fatalf("the report is %+v, want an incomplete log that ends at offset 6", report)
+	}
+}
+
+func TestStrayThatMayLackTombstonesDoesNotReplaceALostLog(t *testing.T) {
+	for id, wantLEO := range map[protocol.UUID]int64{{15: 1}: 0, {7}: 2} {
+		h := newHosted(t)
+		h.write(timed(1, 2))
+		h.elect(2, 2)
+		noError(t, sidefile.Move.Replace(h.fs, h.log().Path(), []byte(id.String())))
+		noError(t, h.store.SetAside(h.p().tp))
+		h.restart(h.image)
+		wantEqual(t, fmt.Sprint("the LEO after a stray with the move ID ", id), h.log().LEO(), wantLEO)
 	}
 }
 

@@ -114,8 +114,8 @@ type Manager struct {
 	// postponed are the replicas whose latest role change waits until their running disk I/O ends
 	// (disk_work.go).
 	postponed partitionSet[struct{}]
-	// missedTombstones are the replicas for whose logs tombstones may not have waited; see
-	// maybeResetCompactedLog.
+	// missedTombstones are the replicas whose logs may be from an earlier assignment; see
+	// maybeResetAddingReplica.
 	missedTombstones partitionSet[struct{}]
 
 	// applying is held while roles change, by Apply and by the retries of offline replicas.
@@ -389,7 +389,7 @@ func (m *Manager) prepareLog(p *Partition, after *metadata.Partition) (log parti
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := m.maybeResetCompactedLog(p, log, after); err != nil {
+	if err := m.maybeResetAddingReplica(p, log, after); err != nil {
 		return nil, 0, err
 	}
 	if err := m.recovery.maybeSkipMissingStart(p, log, after); err != nil {

@@ -24,16 +24,6 @@ func (s *partitionSet[V]) add(p *Partition, value V) (first bool) {
 	return !had
 }
 
-// update changes the value of a replica that is in the set.
-func (s *partitionSet[V]) update(p *Partition, change func(*V)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if value, ok := s.values[p]; ok {
-		change(&value)
-		s.values[p] = value
-	}
-}
-
 // remove reports whether the replica was in the set.
 func (s *partitionSet[V]) remove(p *Partition) bool {
 	s.mu.Lock()

@@ -23,9 +23,6 @@ type recovery interface {
 	noteOrigins(plan plan, img *metadata.Image)
 	// openLog returns a replica's log, and opens it the first time.
 	openLog(p *Partition, after *metadata.Partition) (log partitionLog, checkpointed int64, err error)
-	// takeReplacement reports, once, that a stray or a future replica has replaced a log which was missing at the start,
-	// and has not been in the ISR since. The caller may hold Partition.mu.
-	takeReplacement(p *Partition) bool
 	// maybeSkipMissingStart records missing first segments as a loss, and lets the log begin after
 	// them, if nothing can supply the records or depends on them.
 	maybeSkipMissingStart(p *Partition, log partitionLog, after *metadata.Partition) error
@@ -185,8 +182,6 @@ type noRecovery struct{ cfg *Config }
 func (r noRecovery) openLog(p *Partition, after *metadata.Partition) (partitionLog, int64, error) {
 	return p.openLog(r.cfg.Store, after)
 }
-
-func (noRecovery) takeReplacement(*Partition) bool { return false }
 
 func (noRecovery) completeness(_ *Partition, log *storage.Log, _ *TopicConfig) logreport.State {
 	if log == nil {

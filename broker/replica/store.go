@@ -39,7 +39,8 @@ func (s *diskStore) takeStray(tp protocol.TopicPartition, topicID protocol.UUID)
 				s.unreadable[stray.TopicPartition] = stray.Err
 			}
 			of := partitionKey{stray.TopicID, stray.Partition}
-			if stray.Loss == nil && stray.RecordBytes > 0 && !stray.Written.Before(s.strays[of].Written) {
+			isRestorable := stray.Loss == nil && !stray.MayLackTombstones && stray.RecordBytes > 0
+			if isRestorable && !stray.Written.Before(s.strays[of].Written) {
 				s.strays[of] = stray
 			}
 		}
