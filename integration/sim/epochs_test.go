@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -89,6 +90,9 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 		if err == nil && at.to == from && (!safe(topic.Name) || trimmed(topic.Name)) && leo <= c.mayBeDeletedBelow(topic, p) {
 			break
 		}
+		if c.isGapUndecided(l, topic, p, err) {
+			return
+		}
 		if err != nil || at.to == from {
 			c.w.failf("read %s-%d at node %d from %d: %v", topic.Name, p.ID, l.n.id, from, err)
 			return
@@ -123,4 +127,10 @@ func (c *checks) begins(l *life, topic *metadata.Topic, p *metadata.Partition, l
 		c.w.failf("invariant 4: node %d leads %s-%d in epoch %d, which began at offset %d, and its log has epoch %d, and that at %d",
 			l.n.id, topic.Name, p.ID, p.LeaderEpoch, known, latest, start)
 	}
+}
+
+// isGapUndecided reports whether a read must be retried. After a start, that is so until a follower has asked its leader
+// about a gap that it has copied from a compacted log.
+func (c *checks) isGapUndecided(l *life, topic *metadata.Topic, p *metadata.Partition, err error) bool {
+	return err != nil && c.w.compacted(topic.Name) && l.n.id != p.Leader && strings.Contains(err.Error(), "are being checked")
 }

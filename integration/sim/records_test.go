@@ -181,12 +181,15 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 		if errors.Is(err, protocol.ErrNotLeaderForPartition) {
 			return // it is closed: the broker has stopped
 		}
-		if err != nil {
-			c.w.failf("read %s-%d at node %d: %v", topic.Name, partition, l.n.id, err)
+		var records []byte
+		if err == nil {
+			records, err = slice.Bytes()
+			slice.Release()
+		}
+		if c.isGapUndecided(l, topic, p, err) {
+			l.agreed[r] = from
 			return
 		}
-		records, err := slice.Bytes()
-		slice.Release()
 		if err == nil && len(records) == 0 && c.w.compacted(topic.Name) {
 			return // compaction has left nothing up to the high watermark
 		}
