@@ -88,5 +88,5 @@ func (l *Log) forgetMoveID() {
 func (l *Log) mayLackTombstonesOf(source *Log) bool {
 	wasAbsent := l.moveID != protocol.ZeroUUID && l.moveID != source.moveID
 	isCompacted := source.Config().Compaction.Enabled || source.CompactionState().FirstDirtyOffset > source.LocalLogStartOffset()
-	return wasAbsent && isCompacted && l.Size() > 0
+	return l.moveID == staleMoveID || (wasAbsent && isCompacted && l.Size() > 0)
 }

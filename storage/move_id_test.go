@@ -57,6 +57,11 @@ func TestStartSetsAsideAFutureReplicaThatMayHaveMissedTombstones(t *testing.T) {
 		"after the directory of its log has failed": {isCompacted: true, isKept: true, between: func(w *mover, cfg StoreConfig) {
 			w.reopen(cfg, "/b")
 		}},
+		"that an earlier start could not rename": {between: func(w *mover, cfg StoreConfig) {
+			w.reopen(cfg, "/a", "/b")
+			future, _ := w.store.Future(crashTP)
+			check(t, future.saveMoveID(staleMoveID))
+		}},
 		"with a damaged ID": {isCompacted: true, between: func(w *mover, cfg StoreConfig) {
 			w.reopen(cfg, "/a", "/b")
 			check(t, sidefile.Move.Replace(w.fs, w.futurePath(), []byte("garbage")))
