@@ -252,7 +252,7 @@ func (p *Partition) become(after *metadata.Partition, act action, log partitionL
 	case actionLead:
 		// The election can raise the log start offset. A follower must adopt that offset before it joins the ISR, but
 		// does so only up to the high watermark, which may be waiting for this follower.
-		p.highWatermark = max(p.highWatermark, p.log.LogStartOffset())
+		p.highWatermark = max(p.highWatermark, min(p.log.LogStartOffset(), p.log.LEO()))
 		p.leading.epochStart = p.log.LEO()
 		p.log.AssignEpoch(p.state.LeaderEpoch, p.leading.epochStart)
 		if unclean {
