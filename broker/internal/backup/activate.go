@@ -23,9 +23,10 @@ const (
 // StoreActivator returns a Config.ActivateStore that sends its request to the active controller.
 func StoreActivator(controller peer.Controller) func(context.Context) error {
 	return func(ctx context.Context) error {
-		for pause := firstActivationPause; ; pause *= 2 {
+		backoff := wait.NewBackoff(firstActivationPause, lastActivationPause)
+		for {
 			err := activateStore(ctx, controller)
-			if !errors.Is(err, protocol.ErrInvalidUpdateVersion) || pause > lastActivationPause || !wait.Sleep(ctx, pause) {
+			if !errors.Is(err, protocol.ErrInvalidUpdateVersion) || backoff.Last() == lastActivationPause || !backoff.Sleep(ctx) {
 				return err
 			}
 		}
