@@ -92,7 +92,7 @@ func (r *receivedPings) reachedUntil(pingers []protocol.NodeID, now time.Time) t
 // healthyUntil returns when this broker's current fault began, or now. Its peers may have stopped reaching it, or its
 // writes may be slow or pending.
 func (m *monitor) healthyUntil(now time.Time) time.Time {
-	diskDelay := time.Duration(m.pendingWrite.Load())
+	diskDelay := m.disk.Load().pendingWrite
 	if waited := m.diskDelay.delayedFor(); waited >= diskHangTimeout {
 		diskDelay = max(diskDelay, waited)
 	}

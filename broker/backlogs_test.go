@@ -45,7 +45,7 @@ func TestOnlyTheBrokersOwnFaultStopsTheClockOfItsFollowers(t *testing.T) {
 		for range tt.slowWritesFor * time.Second / pingInterval {
 			m.diskDelay.add(time.Second)
 		}
-		m.pendingWrite.Store(int64(tt.pendingWrite * time.Second))
+		m.disk.Store(&diskState{pendingWrite: tt.pendingWrite * time.Second})
 		if got := now.Sub(m.healthyUntil(now)); got != tt.wantFaultyFor*time.Second {
 			t.Errorf("%s: the fault began %v ago", name, got)
 		}

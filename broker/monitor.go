@@ -60,16 +60,11 @@ type monitor struct {
 	cfg    *Config
 	log    zerolog.Logger
 	image  func() *metadata.Image
-	latest atomic.Pointer[liveness.Report]
+	latest atomic.Pointer[liveness.Report] // has only the peers
 	// polled, if set, is called at each tick.
 	polled func(standing)
 
-	// pendingWrite is for how long the oldest write had been pending at the last tick.
-	pendingWrite atomic.Int64
-	// isThrottled is set while the delays of many writes add up to a hanging disk.
-	isThrottled atomic.Bool
-	// sharesSlowness is set while no peer's disks are clearly faster. The cluster then runs at the speed of its disks.
-	sharesSlowness      atomic.Bool
+	disk                atomic.Pointer[diskState]
 	diskDelay, cpuDelay delayWindow
 	writes              writeHistory // includes Raft's writes
 	pings               receivedPings
@@ -82,9 +77,23 @@ type monitor struct {
 	cutOff, staleLeader time.Duration // see standing
 }
 
+// diskState is what one tick has found out about the disks. It is published as a whole, because a heartbeat that
+// mixed two ticks could report a hanging write as a slow disk.
+type diskState struct {
+	// hang is for how long a write has been pending, if that counts as a hang.
+	hang time.Duration
+	// pendingWrite is for how long the oldest write has been pending, including Raft's writes.
+	pendingWrite time.Duration
+	// isThrottled is set while the delays of many writes add up to a hanging disk.
+	isThrottled bool
+	// sharesSlowness is set while no peer's disks are clearly faster. The cluster then runs at the speed of its disks.
+	sharesSlowness bool
+}
+
 func newMonitor(cfg *Config, image func() *metadata.Image, log zerolog.Logger) *monitor {
 	m := &monitor{cfg: cfg, log: log, image: image}
 	m.latest.Store(new(liveness.Report))
+	m.disk.Store(new(diskState))
 	return m
 }
 
@@ -103,14 +112,19 @@ func (m *monitor) run(ctx context.Context, heartbeat func()) {
 			offset = img.Offset()
 			m.follow(ctx, pingedPeers(img, m.cfg.NodeID))
 		}
-		report := &liveness.Report{DiskHang: m.pollDisk()}
+		m.pollDisk()
+		disk, report := m.disk.Load(), new(liveness.Report)
 		report.Silent, report.Unreached = m.pollPeers()
 		m.latest.Store(report)
-		if report.DiskHang > 0 || len(report.Silent) > 0 {
+		if disk.hang > 0 || len(report.Silent) > 0 {
 			heartbeat()
 		}
 		if m.polled != nil {
-			m.polled(standing{diskHangs: report.DiskHang > 0 && !m.sharesSlowness.Load(), cutOff: m.pollCutOff(len(report.Silent)), fencedAtPeer: m.fencedAtPeer()})
+			m.polled(standing{
+				diskHangs:    disk.hang > 0 && !disk.sharesSlowness,
+				cutOff:       m.pollCutOff(len(report.Silent)),
+				fencedAtPeer: m.fencedAtPeer(),
+			})
 		}
 	}
 }
@@ -166,62 +180,64 @@ func (m *monitor) pollPeers() (silent, unreached []liveness.Peer) {
 	return silent, unreached
 }
 
-// pollDisk returns for how long a write has been pending, if that counts as a hang.
-func (m *monitor) pollDisk() time.Duration {
+// pollDisk publishes the state of the disks, and then acts on a hang.
+func (m *monitor) pollDisk() {
 	d := &m.cfg.Detection
 	if d.PollWrites == nil {
-		return 0
+		return
 	}
 	pending, limit := time.Duration(d.PollWrites())*pingInterval, m.cfg.SessionTimeout
 	var raftPending time.Duration
 	if d.PollRaftWrites != nil {
 		raftPending = time.Duration(d.PollRaftWrites()) * pingInterval
 	}
-	m.noteWrites(pending, max(pending, raftPending))
+	disk := m.noteWrites(pending, max(pending, raftPending))
 	if raftPending >= raftHangTimeout {
 		pending = max(pending, raftPending)
 	}
 	if d.Dial != nil {
 		limit = min(limit, diskHangTimeout)
 	}
-	if pending < limit {
-		return 0
+	if pending >= limit {
+		disk.hang = pending
 	}
-	if (pending-limit)%diskHangTimeout < pingInterval && !m.sharesSlowness.Load() {
+	m.disk.Store(&disk)
+	if disk.hang > 0 && (disk.hang-limit)%diskHangTimeout < pingInterval && !disk.sharesSlowness {
 		m.log.Error().Dur("waited", pending).Msg("a write to a log directory hangs; handing over the partitions that other replicas can lead. Check the disks")
 		if d.DiskHangs != nil {
 			d.DiskHangs()
 		}
 	}
-	return pending
 }
 
 // noteWrites judges the disks by the pending times of the partitions' writes, and of all writes.
-func (m *monitor) noteWrites(pending, longest time.Duration) {
+func (m *monitor) noteWrites(pending, longest time.Duration) diskState {
 	m.diskDelay.add(pending)
-	m.isThrottled.Store(pending > 0 && m.diskDelay.delayedFor() >= diskHangTimeout && m.cpuDelay.tail() < starvedTick)
-
-	m.pendingWrite.Store(int64(longest))
 	own := m.writes.add(longest)
 	hasFasterPeer := slices.ContainsFunc(m.peers, func(p *pinger) bool { return isClearlySlower(own, p.writes.Load()) })
-	m.sharesSlowness.Store(len(m.peers) > 0 && !hasFasterPeer)
+	return diskState{
+		pendingWrite:   longest,
+		isThrottled:    pending > 0 && m.diskDelay.delayedFor() >= diskHangTimeout && m.cpuDelay.tail() < starvedTick,
+		sharesSlowness: len(m.peers) > 0 && !hasFasterPeer,
+	}
 }
 
 // report returns what the next heartbeat says, or nil. A broker asks to be fenced once its
 // disk has hung for a whole session timeout, unless there is no other broker.
 func (b *Broker) report() (report *liveness.Report, wantFence bool) {
-	report = b.monitor.latest.Load()
-	if !hasPeers(b.Image(), b.cfg.NodeID) || (b.cfg.Detection.Dial == nil && report.DiskHang == 0) {
+	disk := b.monitor.disk.Load()
+	if !hasPeers(b.Image(), b.cfg.NodeID) || (b.cfg.Detection.Dial == nil && disk.hang == 0) {
 		return nil, false
 	}
-	report = new(*report)
+	report = new(*b.monitor.latest.Load())
 	isEvicted := b.Verdict().Cause != ""
-	switch m, pending := b.monitor, time.Duration(b.monitor.pendingWrite.Load()); {
-	case m.sharesSlowness.Load():
-		report.DiskHang = 0
-	case report.DiskHang > 0:
-	case m.isThrottled.Load(), pending >= slowWrite && isEvicted:
-		report.DiskHang = min(pending, diskHangTimeout-pingInterval) // A slow Raft write must not fence the broker yet.
+	switch {
+	case disk.sharesSlowness:
+	case disk.hang > 0:
+		report.DiskHang = disk.hang
+	case disk.isThrottled, disk.pendingWrite >= slowWrite && isEvicted:
+		// A slow Raft write must not fence the broker yet.
+		report.DiskHang = min(disk.pendingWrite, diskHangTimeout-pingInterval)
 	}
 	return report, report.DiskHang >= b.cfg.SessionTimeout
 }

@@ -149,11 +149,37 @@ func TestHangingDiskIsReportedAndThenFenced(t *testing.T) {
 		}
 		b := New(cfg, zerolog.Nop())
 		b.applied.image.Store(imageOfBrokers(t, tt.brokers))
-		b.monitor.latest.Store(&liveness.Report{DiskHang: b.monitor.pollDisk()})
+		b.monitor.pollDisk()
 		if report, wantFence := b.report(); (report != nil && report.DiskHang > 0) != tt.reports || wantFence != tt.wantFence {
 			t.Errorf("%+v: got %+v and %v", tt, report, wantFence)
 		}
 	}
+}
+
+// A controller resigns when its node's disk hangs, and that sends a heartbeat while the monitor's tick is still running.
+func TestHeartbeatThatAHangCausesReportsTheHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b *Broker
+		polls, reports := 0, make(chan *liveness.Report, 1)
+		ctx, stop := context.WithCancel(t.Context())
+		b = New(Config{Detection: Detection{
+			Dial: (&fakePeer{kafka: true}).dial,
+			PollWrites: func() int {
+				polls++
+				return polls
+			},
+			DiskHangs: func() {
+				report, _ := b.report()
+				reports <- report
+				stop()
+			},
+		}}, zerolog.Nop())
+		b.applied.image.Store(imageOfBrokers(t, 2))
+		b.monitor.run(ctx, func() {})
+		if report := <-reports; report.DiskHang != diskHangTimeout {
+			t.Errorf("the heartbeat reports a hang of %v, want %v", report.DiskHang, diskHangTimeout)
+		}
+	})
 }
 
 // The kernel throttles a writer in short pauses, so no single write hangs on a disk that is merely too slow.
@@ -168,7 +194,7 @@ func TestManySlowWritesAreReported(t *testing.T) {
 		b.applied.image.Store(imageOfBrokers(t, 2))
 		for ; tick <= 90; tick++ {
 			b.monitor.cpuDelay.add(tt.cpuDelay)
-			b.monitor.latest.Store(&liveness.Report{DiskHang: b.monitor.pollDisk()})
+			b.monitor.pollDisk()
 		}
 		if report, wantFence := b.report(); (report.DiskHang > 0) != tt.isReported || wantFence {
 			t.Errorf("%+v: got %+v and %t", tt, report, wantFence)

@@ -14,7 +14,7 @@ import (
 )
 
 // DiskHang returns for how long a write to a log directory has hung, or 0.
-func (b *Broker) DiskHang() time.Duration { return b.monitor.latest.Load().DiskHang }
+func (b *Broker) DiskHang() time.Duration { return b.monitor.disk.Load().hang }
 
 // ControllerSilence returns for how long no controller has responded to a heartbeat.
 func (b *Broker) ControllerSilence() time.Duration {

@@ -8,7 +8,6 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/protocol/server"
 )
 
@@ -70,7 +69,7 @@ func runOnDisks(t *testing.T, disks [3]fakeDisk) (actions [3]diskActions, resign
 					t.Fatal(err)
 				}
 			}
-			b.monitor.latest.Store(&liveness.Report{DiskHang: b.monitor.pollDisk()})
+			b.monitor.pollDisk()
 			report, wantFence := b.report()
 			if report.DiskHang > 0 && actions[i].reports == never {
 				actions[i].reports = now
