@@ -136,8 +136,9 @@ type exposure struct {
 	isEstablished bool
 	// sessionMayHaveEnded is set if the server may have read a request after the end of the SASL session.
 	sessionMayHaveEnded bool
-	// hadLongWrite is set if a request was incomplete for so long that a full node may replace the connection.
-	hadLongWrite bool
+	// mayLackWholeRequest is set if the node may have had only the beginning of a request for so long that it may
+	// replace the connection when it is full.
+	mayLackWholeRequest bool
 }
 
 // checkFailure is invariant 13 for a well-behaved client. Its connection may fail only for a documented limit that the
@@ -150,7 +151,7 @@ func (v *visitor) checkFailure(e exposure, err error) {
 	case isTimeout(err):
 		s.w.failf("invariant 13: %s gets no response from node %d within %v: %v", v.name, v.node.id, patience, err)
 	case v.wrap != nil:
-	case wasFull && (!e.isEstablished || e.hadLongWrite):
+	case wasFull && (!e.isEstablished || e.mayLackWholeRequest):
 	case wasFull && v.port == securePort && s.limits.maxConnections != server.Unlimited: // The inter-broker listener displaces it.
 	case e.sessionMayHaveEnded && v.port == securePort && s.limits.session > 0:
 	default:
@@ -178,29 +179,36 @@ type clientConn struct {
 	hasAbandoned atomic.Bool
 	// wasSlow is set once a request has taken longer than the part of a SASL session that follows its renewal time.
 	wasSlow atomic.Bool
-	writes  *timedWrites
+	// largeRequests counts the requests without a response that do not fit the node's read buffer.
+	largeRequests atomic.Int32
+	reads         *timedReads
 }
 
-// timedWrites notices the writes that wait for a node's memory, which the node does not count as activity.
-type timedWrites struct {
+const (
+	// readBufferSize is the smallest read buffer of a connection in protocol/server.
+	readBufferSize = 4 << 10
+	// expendableSilence is the node's limit of 5 s, less the time that its last bytes may have been in the network.
+	expendableSilence = 4900 * time.Millisecond
+)
+
+// mayLackWholeRequest reports whether the beginning of a large request may have waited for the node's memory, which is
+// no activity. The client's writes do not show that wait, because the rest of the request may fit the socket's buffers.
+func (c *clientConn) mayLackWholeRequest() bool {
+	return c.largeRequests.Load() > 0 && time.Since(wait.FromStamp(c.reads.last.Load())) >= expendableSilence
+}
+
+// timedReads notes when bytes last arrived from the node.
+type timedReads struct {
 	net.Conn
-	// since is the beginning of the current write as a wait.Stamp, or 0.
-	since   atomic.Int64
-	hadLong atomic.Bool
+	last atomic.Int64 // a wait.Stamp
 }
 
-func (c *timedWrites) Write(p []byte) (int, error) {
-	c.since.Store(wait.Stamp(time.Now()))
-	n, err := c.Conn.Write(p)
-	c.hadLong.Store(c.hasLong())
-	c.since.Store(0)
+func (c *timedReads) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.last.Store(wait.Stamp(time.Now()))
+	}
 	return n, err
-}
-
-func (c *timedWrites) hasLong() bool {
-	const expendableAfter = 5 * time.Second
-	since := c.since.Load()
-	return c.hadLong.Load() || (since != 0 && time.Since(wait.FromStamp(since)) >= expendableAfter)
 }
 
 // connect returns nil if the connection has failed.
@@ -210,17 +218,17 @@ func (v *visitor) connect(cfg client.Config) *clientConn {
 	if cfg.SASL != nil {
 		cfg.SASL = &countedLogins{Mechanism: cfg.SASL, run: v.run}
 	}
-	began, writes := time.Now(), new(timedWrites)
+	began, reads := time.Now(), new(timedReads)
 	cfg.Dial = v.dialer(func(nc net.Conn) net.Conn {
-		writes.Conn = nc
-		return writes
+		reads.Conn = nc
+		return reads
 	})
 	conn, err := client.Dial(ctx, addressOfPort(v.node.id, v.port), cfg)
 	if err != nil {
 		v.checkFailure(exposure{began: began}, err)
 		return nil
 	}
-	return &clientConn{Conn: conn, began: began, writes: writes}
+	return &clientConn{Conn: conn, began: began, reads: reads}
 }
 
 // countedLogins counts the logins of a connection after its first.
@@ -246,7 +254,14 @@ func (v *visitor) request(c *clientConn, p probe, timeout time.Duration) bool {
 	if timeout < patience {
 		c.hasAbandoned.Store(true)
 	}
+	isLarge := len(kmsg.NewRequestFormatter(kmsg.FormatterClientID(v.name)).AppendRequest(nil, p.req, 0)) > readBufferSize
+	if isLarge {
+		c.largeRequests.Add(1)
+	}
 	resp, err := c.RequestVersion(ctx, p.req)
+	if isLarge && err == nil {
+		c.largeRequests.Add(-1)
+	}
 	if ctx.Err() == nil { // An abandoned request may still wait in the server.
 		slow.Stop()
 	}
@@ -263,7 +278,7 @@ func (v *visitor) request(c *clientConn, p probe, timeout time.Duration) bool {
 			began:               c.began,
 			isEstablished:       true,
 			sessionMayHaveEnded: c.wasSlow.Load(),
-			hadLongWrite:        c.writes.hasLong(),
+			mayLackWholeRequest: c.mayLackWholeRequest(),
 		}, cmp.Or(cause, err))
 	}
 	return false
