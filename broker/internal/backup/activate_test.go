@@ -1,35 +1,39 @@
-package backup
+package backup_test
 
 import (
-	"context"
-	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/broker/internal/buckettest"
 )
 
-// lateVoter is a controller that refuses the feature until another voter has registered.
-type lateVoter struct{ registersAt time.Time }
+func TestRefusedActivationIsReportedOnlyAfterControllersHadTimeToRegister(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		c.HasUnregisteredController.Store(true)
+		c.Configure(buckettest.BackupOn)
+		c.Pass(2 * time.Second)
+		c.Must(b.Backup.Status().Failure.Err)
+		c.Pass(3 * time.Second)
+		c.WantError(b.Backup.Status().Failure.Err, "INVALID_UPDATE_VERSION")
 
-func (c lateVoter) Do(context.Context, kmsg.Request) (kmsg.Response, error) {
-	resp := kmsg.NewPtrUpdateFeaturesResponse()
-	if time.Now().Before(c.registersAt) {
-		resp.ErrorCode = int16(protocol.ErrInvalidUpdateVersion)
-	}
-	return resp, nil
+		c.HasUnregisteredController.Store(false)
+		c.NextPoint()
+		c.Must(b.Backup.Status().Failure.Err)
+	})
 }
 
-func TestActivationWaitsBrieflyForTheControllersOfANewCluster(t *testing.T) {
-	for delay, want := range map[time.Duration]error{3 * time.Second: nil, time.Hour: protocol.ErrInvalidUpdateVersion} {
-		synctest.Test(t, func(t *testing.T) {
-			activate := StoreActivator(lateVoter{time.Now().Add(delay)})
-			if err := activate(t.Context()); !errors.Is(err, want) {
-				t.Errorf("with a voter that registers after %v, the result is %v, want %v", delay, err, want)
-			}
-		})
-	}
+func TestBackupThatIsTurnedOffAfterARefusalDoesNotActivateTheStore(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		c.Start(1)
+		c.HasUnregisteredController.Store(true)
+		c.Configure(buckettest.BackupOn)
+		c.Pass(time.Second)
+		c.Configure("klamm.backup.interval.ms=0")
+		c.HasUnregisteredController.Store(false)
+		c.Pass(time.Minute)
+		if _, isActive := c.Image().RemoteStore(); isActive {
+			t.Error("the store is active, although the backup was turned off first")
+		}
+	})
 }

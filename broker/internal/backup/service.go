@@ -80,6 +80,8 @@ type Service struct {
 	checkpoint  checkpoint
 	// clockError is how far this broker's clock is ahead of most brokers', if that is much.
 	clockError time.Duration
+	// firstRefusal is when the controller first refused to activate the store.
+	firstRefusal time.Time
 
 	// rechecked belongs to runAudits.
 	rechecked time.Time
@@ -242,11 +244,12 @@ func (s *Service) Status() Status {
 }
 
 // noteResult updates a failure in the status, and logs the first of a run. Neither a change of the
-// coordinator nor the bucket's start is a failure.
+// coordinator nor the start of the bucket or of the controllers is a failure.
 func (s *Service) noteResult(ctx context.Context, f *tier.Failure, err error, message string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ctx.Err() == nil && !errors.Is(err, errNotCoordinator) && !tier.IsBucketStarting(err) && f.Set(err) {
+	isExpected := errors.Is(err, errNotCoordinator) || errors.Is(err, errControllersStarting) || tier.IsBucketStarting(err)
+	if ctx.Err() == nil && !isExpected && f.Set(err) {
 		s.log.Warn().Err(err).Msg(message)
 	}
 }

@@ -23,11 +23,17 @@ const (
 	firstRetry = 500 * time.Millisecond
 	// controllerTimeout limits a request to the controller.
 	controllerTimeout = 10 * time.Second
+	// registrationTime is for how long a refused activation is not reported. The controllers of a new cluster may
+	// register their features after the first broker has started.
+	registrationTime = 3 * time.Second
 	// maxClockLead is how far in the future a point's time may be before that is reported.
 	maxClockLead = time.Minute
 )
 
-var errNotCoordinator = errors.New("another broker takes the recovery points now")
+var (
+	errNotCoordinator      = errors.New("another broker takes the recovery points now")
+	errControllersStarting = errors.New("not all controllers have registered yet")
+)
 
 // runRounds takes the points while this broker is the coordinator.
 func (s *Service) runRounds(ctx context.Context) {
@@ -151,7 +157,16 @@ func (s *Service) maybeActivateStore(ctx context.Context) error {
 	if _, active := s.cfg.Broker.Image().RemoteStore(); active {
 		return nil
 	}
-	if err := s.cfg.ActivateStore(ctx); err != nil {
+	err := s.cfg.ActivateStore(ctx)
+	if errors.Is(err, protocol.ErrInvalidUpdateVersion) {
+		if s.firstRefusal.IsZero() {
+			s.firstRefusal = time.Now()
+		}
+		if time.Since(s.firstRefusal) < registrationTime {
+			return errControllersStarting
+		}
+	}
+	if err != nil {
 		return err
 	}
 	return s.cfg.Tier.AwaitBucket(ctx)

@@ -130,7 +130,7 @@ func (b *Broker) load(ctx context.Context) {
 		Node: b.ID, ClusterID: c.id(), Broker: b, Replicas: b.Replicas, Tier: b.Tier, Transactions: b.Transactions, Dial: c.dial,
 		DeleteDelay: c.DeleteDelay, ObjectBytes: c.ObjectBytes, Schedule: c.Schedule, FS: b.FS, Dir: logDir,
 		Now:           func() time.Time { return time.Now().Add(time.Duration(b.ClockLead.Load())) },
-		ActivateStore: func(context.Context) error { c.activateStore(); return nil },
+		ActivateStore: c.requestActivation,
 	}, log)
 	b.Restores = restore.New(restore.Config{
 		Node: b.ID, Replicas: b.Replicas, Tier: b.Tier, Backup: b.Backup,

@@ -1,6 +1,7 @@
 package buckettest
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -50,6 +51,8 @@ type Cluster struct {
 	RoundTrip time.Duration
 	// Machine sizes each broker's work with the bucket. By default it is the smallest.
 	Machine resources.Limits
+	// HasUnregisteredController makes the controller refuse the backup's request to activate the store.
+	HasUnregisteredController atomic.Bool
 
 	image       atomic.Pointer[metadata.Image]
 	epochStart  int64 // the first offset of the controller epoch
@@ -95,6 +98,14 @@ func (c *Cluster) Apply(records ...record.Record) {
 
 func (c *Cluster) replay(base *metadata.Image, records []record.Record) *metadata.Delta {
 	return imagetest.Delta(c.T, base, records...)
+}
+
+func (c *Cluster) requestActivation(context.Context) error {
+	if c.HasUnregisteredController.Load() {
+		return protocol.ErrInvalidUpdateVersion
+	}
+	c.activateStore()
+	return nil
 }
 
 // activateStore finalizes klamm.remote.version, as the controller does for the first tiered topic or backup.
