@@ -294,7 +294,7 @@ func (s *Store) checkFuture(tp protocol.TopicPartition, l *Log) error {
 		_ = future.saveMoveID(staleMoveID) // Even without the mark, the move must not continue.
 		s.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", future.Path()).
 			Msg("replica move cancelled: the compacted log was used without its future replica, which may have missed tombstones; " +
-				"remove the stray copy with klamm storage log strays, and start the move again")
+				"the copy is kept as a stray, which klamm storage log strays lists; start the move again")
 	}
 	l.forgetMoveID()
 	s.mu.Lock()
@@ -317,8 +317,8 @@ func (s *Store) checkFutures() error {
 // withoutSource decides about a copy whose log is not here, when that is to be created
 // in dir. Where a directory is out of service the log is in that one, and a copy
 // that lacks some of it must not pass for it. Where all serve, the log's disk was
-// replaced: the copy is the log if the metadata have it so; else it is set aside. Nil, nil
-// says that there is none now.
+// replaced. The copy then becomes the log if the metadata names its directory and its move was not
+// cancelled; otherwise it is set aside. Nil, nil says that there is no log now.
 func (s *Store) withoutSource(tp protocol.TopicPartition, topicID protocol.UUID, dir *Dir, future *Log) (*Log, error) {
 	if err := s.offline(); err != nil {
 		return nil, fmt.Errorf("%s was being moved from a log directory that is offline: %w", tp, err)
@@ -327,7 +327,7 @@ func (s *Store) withoutSource(tp protocol.TopicPartition, topicID protocol.UUID,
 	delete(s.futures, tp)
 	s.logCounts = nil
 	s.mu.Unlock()
-	if future.owner != dir || future.TopicID() != topicID {
+	if future.owner != dir || future.TopicID() != topicID || future.moveID == staleMoveID {
 		return nil, s.setAside(future.owner, future, tp)
 	}
 	if err := future.MarkIncomplete(); err != nil {

@@ -84,6 +84,20 @@ func TestStartSetsAsideAFutureReplicaThatMayHaveMissedTombstones(t *testing.T) {
 	}
 }
 
+func TestFutureReplicaOfACancelledMoveDoesNotReplaceALostLog(t *testing.T) {
+	w := stoppedDuringMove(t)
+	future, _ := w.reopen(storeConfig(), "/a", "/b").Future(crashTP)
+	check(t, future.saveMoveID(staleMoveID))
+	check(t, w.fs.RemoveAll("/a/"+crashTP.String()))
+	s := w.reopen(storeConfig(), "/a", "/b")
+	l, err := s.Create(crashTP, crashTopicID, s.dirs[1])
+	check(t, err)
+	expectEqual(t, "the end of the new log", l.LEO(), 0)
+	if strays, err := s.Strays(); err != nil || len(strays) != 1 || !strays[0].MayLackTombstones {
+		t.Errorf("the strays are %+v: %v", strays, err)
+	}
+}
+
 func TestLogThatOpensLateDecidesAboutItsFutureReplica(t *testing.T) {
 	for _, wasAbsent := range []bool{false, true} {
 		w, cfg := stoppedDuringMove(t), compactingConfig(true)
