@@ -29,7 +29,8 @@ type Stray struct {
 	Removed   bool      `json:"removed"`
 	// Kept is set for what a node has given up in favour of another node's data: the records of
 	// a partition's loss, or metadata. It may be the last copy. So may a whole stray log, while a loss
-	// of its partition in the same log directory is unacknowledged, and a .corrupt file.
+	// of its partition in the same log directory is unacknowledged, a .corrupt file, and the future replica
+	// of a cancelled move, which a node does not restore even if it has lost the log.
 	Kept bool `json:"kept,omitempty"`
 }
 
@@ -130,7 +131,7 @@ func FindStrays(dirs []string) ([]Stray, error) {
 		}
 		out = append(out, Stray{
 			Path: s.Path, Topic: s.Topic, Partition: s.Partition, TopicID: s.TopicID.String(),
-			Bytes: s.Bytes, Written: s.Written.UTC(), Origin: why, Kept: isKept,
+			Bytes: s.Bytes, Written: s.Written.UTC(), Origin: why, Kept: isKept || s.MayLackTombstones,
 		})
 	}
 	return out, nil
@@ -176,6 +177,8 @@ func (o *origin) of(s storage.Stray) string {
 		return fmt.Sprintf("lost offsets %d to %d: %s", s.Loss.From, s.Loss.To-1, s.Loss.Reason)
 	case s.Loss != nil:
 		return fmt.Sprintf("records from offset %d on may be lost: %s", s.Loss.From, s.Loss.Reason)
+	case s.MayLackTombstones:
+		return "future replica of a cancelled move; it may have keys that were deleted since"
 	case o.image == nil:
 		return "unknown: no metadata log here"
 	case s.TopicID == protocol.ZeroUUID:

@@ -5,11 +5,13 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/node/kept"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -98,6 +100,17 @@ func TestLossesAndCopiesOfTheMetadataAreMarkedAsKept(t *testing.T) {
 		if strays, err := FindStrays([]string{path}); err != nil || len(strays) != 1 || strays[0].Kept != want {
 			t.Errorf("got %+v and %v, want a log with Kept %v", strays, err, want)
 		}
+	}
+}
+
+// A node that has lost the log does not restore this stray, so it may be the last copy.
+func TestStrayOfACancelledMoveIsMarkedAsKept(t *testing.T) {
+	n := newNode(t, brokerOnly).format(FormatOptions{})
+	path := n.setAside("orders-0", protocol.UUID{1})
+	must(t, sidefile.Move.Replace(vfs.OS(), path, []byte(protocol.UUID{15: 1}.String())))
+	strays, err := FindStrays([]string{n.Dirs.Metadata})
+	if err != nil || len(strays) != 1 || !strays[0].Kept || !strings.Contains(strays[0].Origin, "cancelled move") {
+		t.Errorf("got %+v and %v, want the kept copy of a cancelled move", strays, err)
 	}
 }
 

@@ -40,6 +40,11 @@ happened to each topic.
 copy of its records, so it is removed only if you name its path. So is a stray log whose
 partition has a loss on this node that you have not acknowledged.
 
+The future replica of a cancelled move of a compacted topic is also a kept copy. The node
+never restores it, because deleted keys could return. To use it after all replicas of its
+partition are lost, stop the node, move the partition's empty directory out of its log
+directory, and rename the copy to TOPIC-PARTITION.
+
 A klamm node may be running. Stop a Kafka node first, because Kafka keeps stray logs open.`,
 		Example: `  klamm storage log strays /var/lib/klamm/data
   klamm storage log strays --config server.properties --json
