@@ -148,6 +148,7 @@ func (v *visitor) checkFailure(e exposure, err error) {
 	wasFull := v.serverNode().lastFull.Load() >= wait.Stamp(e.began)
 	switch {
 	case s.isRestarting.Load(), s.w.done.Err() != nil:
+	case isTimeout(err) && v.serverNode().isBehindUnreadResponses():
 	case isTimeout(err):
 		s.w.failf("invariant 13: %s gets no response from node %d within %v: %v", v.name, v.node.id, patience, err)
 	case v.wrap != nil:

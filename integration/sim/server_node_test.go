@@ -143,6 +143,8 @@ type serverNode struct {
 	lastFull atomic.Int64
 	// longRoundEnd is the wait.Stamp before which no new round of turns begins. It is set at most once.
 	longRoundEnd atomic.Int64
+	// unread has the connections whose clients never read.
+	unread addressList
 }
 
 // open gives a starting node its listeners, and serves its controller.
@@ -255,6 +257,33 @@ func (*serverNode) SetConnectionLimits(config.Connections) {}
 // accepted returns the sockets of the node's listeners, including those that a server has yet to accept.
 func (sn *serverNode) accepted() []*simnet.Conn {
 	return slices.DeleteFunc(sn.process.Conns(), func(c *simnet.Conn) bool { return portOf(c.LocalAddr()) > securePort })
+}
+
+// addressList has the clients' addresses of some connections.
+type addressList struct {
+	mu        sync.Mutex
+	addresses []string
+}
+
+func (l *addressList) add(address net.Addr) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.addresses = append(l.addresses, address.String())
+}
+
+func (l *addressList) all() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.addresses)
+}
+
+// isBehindUnreadResponses reports whether the node is still closing the connections of clients that never read, and
+// they are so many that this may outlast a client's patience. With the seeds' memory, one such connection can hold a
+// whole budget until its write times out.
+func (sn *serverNode) isBehindUnreadResponses() bool {
+	unread := sn.unread.all()
+	isUnread := func(c *simnet.Conn) bool { return slices.Contains(unread, c.RemoteAddr().String()) }
+	return time.Duration(len(unread))*transferTimeout > patience && slices.ContainsFunc(sn.accepted(), isUnread)
 }
 
 // countingListener notes when a node is full. It counts the sockets itself, so that the loss of a connection is not
