@@ -161,10 +161,10 @@ func (in *inspection) run() error {
 	return nil
 }
 
-// inspectLocked is for a walk under mu that has failed with err. It reports whether that was
-// damage which is now listed, so that the walk can skip it.
+// inspectLocked is for a walk under mu that has failed with err. It reports whether it has listed new damage, which
+// the walk can skip. That damage may lie before the position of the error, because a wrong length misleads a walk.
 func (l *Log) inspectLocked(err error) bool {
-	base, position, ok := damagedSegment(err)
+	base, _, ok := damagedSegment(err)
 	if !ok || !l.opts.KeepDamage {
 		return false
 	}
@@ -174,11 +174,12 @@ func (l *Log) inspectLocked(err error) bool {
 		return false
 	}
 	f, err := findDamage(l.scanLocked(file, s.Base, s.Size, max(s.Next, l.endLocked(l.segmentIndexLocked(s.Base)))))
-	if err != nil || slices.Equal(f.ranges, l.damage.ranges[s]) {
+	if err != nil {
 		return false
 	}
+	before := l.damage.ranges[s]
 	l.setDamageLocked(s, f)
-	return l.skipDamageLocked(s)(position) > position
+	return !slices.Equal(before, l.damage.ranges[s])
 }
 
 // damagedSegment returns the place that an error names, if that is in a segment's log file.

@@ -394,13 +394,18 @@ func (l *Log) walkLocked(s *segment.Segment, from int64, visit func(batch.Batch,
 			return err
 		}
 	}
-	for skip := l.skipDamageLocked(s); ; {
-		walk.Position = skip(walk.Position)
+	skip, previous := l.skipDamageLocked(s), walk.Position
+	for {
+		position := skip(walk.Position)
+		walk.Position = position
 		b, err := walk.Next()
 		if l.inspectLocked(err) {
-			skip = l.skipDamageLocked(s)
+			if skip = l.skipDamageLocked(s); skip(previous) > previous {
+				walk.Position = previous // The length of that batch may be wrong.
+			}
 			continue
 		}
+		previous = position
 		if errors.Is(err, io.EOF) {
 			return nil
 		}

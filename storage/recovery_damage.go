@@ -215,7 +215,10 @@ func (l *Log) finishDamageLocked() error {
 // regrowLocked is growLocked for a truncation, which must also succeed in a damaged segment.
 func (l *Log) regrowLocked(s *segment.Segment, size, offset int64) error {
 	if len(l.damage.ranges[s]) == 0 {
-		if err := l.growLocked(s, size, offset); !segment.IsDamage(err) || !l.opts.KeepDamage {
+		err := l.growLocked(s, size, offset)
+		// That walk trusts the headers. If it has stopped short of the offset, a damaged header may have misled it.
+		isDoubtful := segment.IsDamage(err) || (err == nil && s.Size < size && s.Next < offset)
+		if !isDoubtful || !l.opts.KeepDamage {
 			return err
 		}
 	}
