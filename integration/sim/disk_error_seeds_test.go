@@ -90,6 +90,7 @@ func (r *diskErrorRun) run() {
 	r.load.stop()
 	r.heal()
 	r.after(time.Minute, "", r.restoreTornTopicIDs)
+	r.after(time.Minute, "", r.giveUpExpiredRecords)
 	r.awaitRepairedFiles()
 	r.checkHealed()
 	if r.failure() == "" {
@@ -123,6 +124,24 @@ func (r *diskErrorRun) restartFailedBrokers() {
 		}
 	}
 	r.after(r.between(50*time.Millisecond, time.Second), "", r.restartFailedBrokers)
+}
+
+// giveUpExpiredRecords follows the advice for records that are neither on their leader nor in the bucket. On a full
+// volume, retention removes segments before it can save the log start offset. After a crash in between, a tiered log
+// cannot tell expired records that were never uploaded from records whose manifest is lost, and asks an operator.
+func (r *diskErrorRun) giveUpExpiredRecords() {
+	for topic := range r.check.newestImage().Topics() {
+		for p := range topic.Partitions() {
+			if !trimmed(topic.Name) || p.Leader < 0 || !r.node(p.Leader).hadNoRoomForStarts {
+				continue
+			}
+			log, k := r.check.log(p.Leader, topic, p.ID), key{topic.ID, p.ID}
+			if log != nil && max(log.LogStartOffset(), r.tiers.manifest(k).End) < log.LocalLogStartOffset() {
+				r.tiers.checkStart(k, topic.Name, log.LocalLogStartOffset()) // The records must have expired.
+				r.tiers.deleteRecordsBelow(target{topic: topic, partition: p}, log.LocalLogStartOffset())
+			}
+		}
+	}
 }
 
 // stopAndThen kills a broker or shuts it down, calls whileDown, and starts the broker again.

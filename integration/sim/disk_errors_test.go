@@ -95,6 +95,9 @@ func (e *errorInjector) maybeFail(l *life, op vfs.Op) error {
 	if errno == syscall.EMFILE {
 		e.awaitRetry()
 	}
+	if errno == syscall.ENOSPC && strings.Contains(filepath.Base(op.Path), "log-start") {
+		l.n.hadNoRoomForStarts = true
+	}
 	e.w.check.diskErrors++
 	e.w.tracef("node %d fails to %s %s: %v, in %s", l.n.id, op.Kind, op.Path, errno, describeCallers(sites))
 	return errno

@@ -60,6 +60,8 @@ type node struct {
 	injector *errorInjector
 	// badSectorDirs has the logs in which the injector has made a sector unreadable since the last complete start.
 	badSectorDirs []string
+	// hadNoRoomForStarts is set once the injector has refused the space for a checkpoint of the log start offsets.
+	hadNoRoomForStarts bool
 	// lastRefusingLife is the number of the latest life that has seen an injected error or reportedFree, or 0.
 	lastRefusingLife int64
 	// storageFiles limits the descriptors of its logs, and reportedFree is the free space that its volume reports.

@@ -144,8 +144,11 @@ func (s *tiers) startLoad() {
 
 // deleteRecords deletes the records below a random offset up to end.
 func (s *tiers) deleteRecords(t target, end int64) {
+	s.deleteRecordsBelow(t, s.w.rng.Int64N(end+1))
+}
+
+func (s *tiers) deleteRecordsBelow(t target, offset int64) {
 	w, k := s.w, key{t.topic.ID, t.partition.ID}
-	offset := w.rng.Int64N(end + 1)
 	w.tracef("delete the records of %s-%d below %d", t.topic.Name, k.partition, offset)
 	s.permitDeletion(k, offset)
 	w.load.ask(w.node(t.partition.Leader), &kmsg.DeleteRecordsRequest{TimeoutMillis: 3000, Topics: []kmsg.DeleteRecordsRequestTopic{{
