@@ -141,6 +141,7 @@ type LogOptions struct {
 	highWatermark int64 // from the checkpoint
 	history       history
 	isPreview     bool // the log is opened on a view that discards all changes
+	mustExist     bool // a missing directory is an error, and is not created
 	needsTopicID  bool // a log with records must have partition.metadata
 	internalTopic bool // the log belongs to a coordinator
 }

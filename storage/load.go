@@ -88,7 +88,8 @@ func isOperational(err error) bool {
 
 func (l *Log) loadLocked() error {
 	entries, err := l.fs.ReadDir(l.path)
-	if errors.Is(err, fs.ErrNotExist) {
+	// An empty directory in the place of a removed replica would pass for a replica that has lost its files.
+	if errors.Is(err, fs.ErrNotExist) && !l.opts.mustExist {
 		l.dirDirty, l.parentSynced = true, false
 		entries, err = nil, l.fs.Mkdir(l.path)
 	}

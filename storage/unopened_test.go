@@ -113,6 +113,22 @@ func TestDeletionKeepsAReplicaInDoubt(t *testing.T) {
 	}
 }
 
+func TestReplicaThatItsOperatorHasRemovedIsNotRecreatedAfterAFailedLookup(t *testing.T) {
+	r := fullReplica(t)
+	check(t, r.mem.Remove(r.path+"/"+checkpoint.PartitionMetadataFile))
+	fsys := &unreadableFS{Mem: r.mem.Kill()}
+	s := openStore(t, fsys, openDirs(t, fsys, "/d"), r.cfg)
+	check(t, fsys.RemoveAll(r.path))
+
+	fsys.fails = func(kind, path string) bool { return kind == "stat" && path == r.path }
+	_, err := s.Create(tp("t", 0), protocol.UUID{1}, nil)
+	expectError(t, "the creation while the lookup fails", err, protocol.ErrKafkaStorageError)
+	fsys.fails = nil
+	l, err := s.Create(tp("t", 0), protocol.UUID{1}, nil)
+	check(t, err)
+	expectEqual(t, "the end of the new log", l.LEO(), 0)
+}
+
 func TestDeletionFreesAFullVolumeOfAReplicaThatCouldNotBeOpened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := emptyReplica(t)
