@@ -34,6 +34,16 @@ func TestTruncationDoesNotCutAtADamagedHeader(t *testing.T) {
 	}
 }
 
+func TestTruncationIntoAGapOfAHealthyLogFindsNoDamage(t *testing.T) {
+	for end := int64(16); end <= 19; end++ {
+		r := fullReplica(t, 16, 17, 18)
+		check(t, r.TruncateTo(end))
+		if damage, size := r.Damage(), r.Size(); len(damage) > 0 || r.LEO() != end || size != 16*replicaBatchBytes {
+			t.Errorf("after a truncation to %d, the log ends at %d, and has %d bytes and the damage %v", end, r.LEO(), size, damage)
+		}
+	}
+}
+
 func TestEpochsAreRebuiltDespiteADamagedLength(t *testing.T) {
 	r := fullReplica(t)
 	closeStore(t, r.store, 1)

@@ -225,7 +225,7 @@ func (l *Log) regrowLocked(s *segment.Segment, size, offset int64) error {
 	file := s.File
 	s.ForgetBatches()
 	scan := l.scanLocked(damage.SkipBadSectors{File: file}, s.Base, size, offset)
-	scan.Limit = l.leo
+	scan.To, scan.Limit = l.leo, l.leo // The segment still has the batches after the offset.
 	scan.Intact = func(b batch.Batch, position int64) bool {
 		if b.LastOffset() >= offset {
 			return false

@@ -71,7 +71,8 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 //
 // It is the one place where mu is held over more than one call to the disk:
 // it is rare, the caller has stopped appending, and what is read meanwhile is
-// the batch headers since the last resume point, for the producers' state.
+// the batch headers since the last resume point, for the producers' state. The
+// whole segment is read only if it is damaged, or if no batch ends at the offset.
 func (l *Log) truncate(offset int64) error {
 	if err := l.keepDamagedTail(offset); err != nil {
 		return err
