@@ -301,6 +301,10 @@ func (s *Store) checkFuture(tp protocol.TopicPartition, l *Log) error {
 	delete(s.futures, tp)
 	s.logCounts = nil
 	s.mu.Unlock()
+	if future.owner.Err() != nil {
+		future.abandon() // A stray would lack the mark, so the next start with that directory decides again.
+		return nil
+	}
 	return s.unlessFull(s.setAside(future.owner, future, tp))
 }
 

@@ -84,6 +84,21 @@ func TestStartSetsAsideAFutureReplicaThatMayHaveMissedTombstones(t *testing.T) {
 	}
 }
 
+func TestCancelledMoveLeavesNoUnmarkedStrayInADirectoryThatHasFailed(t *testing.T) {
+	w, cfg := stoppedDuringMove(t), compactingConfig(true)
+	w.reopen(cfg, "/a")
+	w.fs = w.fs.Kill()
+	failOps(w.fs, "create", sidefile.Move.Name, syscall.EIO)
+	s := openStore(t, w.fs, openDirs(t, w.fs, "/a", "/b"), cfg)
+	expectError(t, "the destination", s.dirs[1].Err(), syscall.EIO)
+	expectEqual(t, "the future replicas", len(s.Futures()), 0)
+
+	w.fs.SetHook(nil)
+	if strays, err := w.reopen(cfg, "/a", "/b").Strays(); err != nil || len(strays) != 1 || !strays[0].MayLackTombstones {
+		t.Errorf("the strays are %+v: %v", strays, err)
+	}
+}
+
 func TestFutureReplicaOfACancelledMoveDoesNotReplaceALostLog(t *testing.T) {
 	w := stoppedDuringMove(t)
 	future, _ := w.reopen(storeConfig(), "/a", "/b").Future(crashTP)
