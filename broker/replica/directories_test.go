@@ -129,3 +129,18 @@ func TestDirectoriesAreCompared(t *testing.T) {
 		}
 	}
 }
+
+func TestStrayDoesNotReplaceALogWhoseDirectoryIsOffline(t *testing.T) {
+	n, tp, topicID := twoDirs(t), protocol.TopicPartition{Topic: "t"}, protocol.UUID{1}
+	online, offline := n.store.Dirs()[0], n.store.Dirs()[1]
+	old, err := n.store.Create(tp, topicID, online)
+	noError(t, err)
+	_, err = old.AppendAsLeader(timed(1, 2), 0, storage.AppendOptions{})
+	noError(t, errors.Join(err, n.store.SetAside(tp)))
+	offline.Fail(errors.New("the disk is gone"))
+
+	_, _, err = NewStore(n.store).Open(tp, topicID, offline.ID(), &TopicConfig{Log: storage.DefaultLogConfig()})
+	if _, isOpen := n.store.Get(tp); isOpen || !errors.Is(err, protocol.ErrKafkaStorageError) {
+		t.Errorf("a log is open: %t; the error is %v", isOpen, err)
+	}
+}

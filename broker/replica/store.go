@@ -76,7 +76,8 @@ func (s *diskStore) restoreStray(tp protocol.TopicPartition, topicID protocol.UU
 
 func (s *diskStore) Open(tp protocol.TopicPartition, topicID, id protocol.UUID, config *TopicConfig) (Log, int64, error) {
 	dir, err := s.dir(tp, id)
-	if err == nil {
+	// If the replica's directory is offline, its log is not lost, and an older stray must not become a second log.
+	if err == nil && (dir == nil || dir.Err() == nil) {
 		err = s.restoreStray(tp, topicID)
 	}
 	if err != nil {
