@@ -252,7 +252,7 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 		return nil
 	}
 	opts := s.options(d, tp)
-	opts.Clean = d.clean
+	opts.Clean, opts.history.isFuture = d.clean, true
 	d.applySaved(tp, &opts)
 	l, err := OpenLog(s.fs, path, opts)
 	if err != nil && affectsOneReplica(err) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
@@ -491,4 +492,24 @@ func TestSourceOfAMoveIsClosedForItsReadersOnceItIsRemoved(t *testing.T) {
 	w.store.cfg.Now = func() time.Time { return testNow.Add(time.Hour) }
 	w.store.removeDeleted()
 	expectError(t, "a late truncation", source.TruncateTo(0), errClosed)
+}
+
+// A suspected gap would be forgotten after the next flush, because no repair looks at a future replica.
+func TestFutureReplicaOfACompactedLogIsTruncatedAtTheHoleOfAPowerLoss(t *testing.T) {
+	w, cfg := moved(t), compactingConfig(true)
+	s := w.reopen(cfg, "/a", "/b")
+	future, err := s.CreateFuture(crashTP, s.dirs[1])
+	check(t, err)
+	for _, offset := range []int{0, 2, 3, 4} {
+		if offset == 4 {
+			check(t, future.Roll())
+		}
+		_, err := future.AppendAsFollower(replicaBatch(t, offset))
+		check(t, err)
+	}
+	first := future.file(0, segment.LogSuffix)
+	check(t, writeFile(w.fs, first, readFile(t, w.fs, first)[:2*replicaBatchBytes]))
+
+	future, _ = w.reopen(cfg, "/a", "/b").Future(crashTP)
+	expectEqual(t, "the end of the future replica", future.LEO(), 3)
 }

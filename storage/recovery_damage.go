@@ -49,13 +49,15 @@ type history struct {
 	foreign bool
 	// keptPageCache is set if the machine has not restarted since the directory was last used.
 	keptPageCache bool
+	// isFuture is set for a future replica. No cleaner has changed it, and its log has all of its records.
+	isFuture bool
 }
 
 // mayHaveCleanerGapsLocked reports whether a segment without indexes that ends early is better
 // explained by compaction than by a power loss. The latter needs a segment that klamm has not synced.
 func (l *Log) mayHaveCleanerGapsLocked(unindexed []*segment.Segment) (bool, error) {
 	switch h := l.opts.history; {
-	case !l.opts.KeepDamage:
+	case !l.opts.KeepDamage, h.isFuture:
 		return false, nil
 	case h.recoveryPointsLost, h.foreign && l.cfg.Compaction.Enabled:
 		return true, nil
