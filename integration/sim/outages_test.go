@@ -120,9 +120,33 @@ func (o *outages) cut() (away *node) {
 		o.interruptRecovery(away)
 	}
 	o.drive(time.Second, nil)
-	o.load.ledger.settle(func(*actor) string { return o.lacksReplicas(2) })
+	o.load.ledger.settle(func(*actor) string {
+		if away != nil && o.awaitsReplicaAfterHole() {
+			o.after(0, "", away.start)
+			away = nil
+		}
+		return o.lacksReplicas(2)
+	})
 	o.load.ledger.inOutage = false
 	return away
+}
+
+// awaitsReplicaAfterHole reports whether a partition has no leader, and recovery has cut a complete batch from a running
+// replica. A power loss that writes batches out of order looks like damage to synced records, so that replica cannot
+// prove that the broker that is away has no more.
+func (o *outages) awaitsReplicaAfterHole() bool {
+	for t := range o.check.newestImage().Topics() {
+		for p := range t.Partitions() {
+			hasHole := func(id protocol.NodeID) bool {
+				log := o.check.log(id, t, p.ID)
+				return log != nil && log.Recovery().Cut && !log.Recovery().Torn
+			}
+			if p.Leader < 0 && len(p.ELR) > 0 && slices.ContainsFunc(p.Replicas, hasHole) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // interruptRecovery cuts the power again once the brokers have registered, but before any has reported its logs.
