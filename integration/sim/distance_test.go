@@ -42,6 +42,8 @@ const (
 	catchUpWithin = 30 * time.Second
 	// gainPerFetch is by how many records the smallest fetch outruns the steady writes of a round trip.
 	gainPerFetch = 4
+	// latePingsEndWithin covers the timeout of a ping that is already late, and the eviction that it may cause.
+	latePingsEndWithin = 5 * time.Second
 )
 
 // catchUpUnderLoad checks invariant 28 in a cluster that is whole. It restarts or moves the farthest follower of
@@ -65,6 +67,8 @@ func (w *world) catchUpUnderLoad() {
 		// No record shows such an eviction.
 		hold = longestHold
 	} else if hadLatePings {
+		w.drive(latePingsEndWithin, nil)
+		w.awaitWhole()
 		hold = w.check.remainingHold(w.farthestFollower(current().partition))
 	}
 	if hold > 0 {
