@@ -150,8 +150,14 @@ func TestB110DeletedGroup(t *testing.T) {
 		}
 		wantCommitted(c, group, topic, -1, -1)
 		wantCommitted(c, other, topic, 5, -1)
+		var listing *kmsg.ListGroupsResponse
+		eventually(t, "all coordinators are loaded", func() bool {
+			listing = ask[*kmsg.ListGroupsResponse](c, 4, kmsg.NewPtrListGroupsRequest())
+			return listing.ErrorCode != int16(protocol.ErrCoordinatorLoadInProgress)
+		})
+		wantCode(t, "ListGroups", listing.ErrorCode, protocol.None)
 		listed := map[string]bool{}
-		for _, g := range ask[*kmsg.ListGroupsResponse](c, 4, kmsg.NewPtrListGroupsRequest()).Groups {
+		for _, g := range listing.Groups {
 			listed[g.Group] = true
 		}
 		if listed[group] || !listed[other] {
