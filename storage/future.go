@@ -273,7 +273,7 @@ func (s *Store) openFuture(d *Dir, path string, tp protocol.TopicPartition) erro
 	}
 	s.mu.Unlock()
 	if !keep {
-		return s.unlessFull(s.setAside(d, l, tp))
+		return s.unlessFull(s.setAside(l, tp))
 	}
 	return nil
 }
@@ -294,18 +294,14 @@ func (s *Store) checkFuture(tp protocol.TopicPartition, l *Log) error {
 		_ = future.saveMoveID(staleMoveID) // Even without the mark, the move must not continue.
 		s.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", future.Path()).
 			Msg("replica move cancelled: the compacted log was used without its future replica, which may have missed tombstones; " +
-				"the copy is kept as a stray, which klamm storage log strays lists; start the move again")
+				"the copy is not deleted, and becomes a stray if its directory is online (see klamm storage log strays); start the move again")
 	}
 	l.forgetMoveID()
 	s.mu.Lock()
 	delete(s.futures, tp)
 	s.logCounts = nil
 	s.mu.Unlock()
-	if future.owner.Err() != nil {
-		future.abandon() // A stray would lack the mark, so the next start with that directory decides again.
-		return nil
-	}
-	return s.unlessFull(s.setAside(future.owner, future, tp))
+	return s.unlessFull(s.setAside(future, tp))
 }
 
 // checkFutures calls checkFuture for every log of a store that is being opened.
@@ -332,7 +328,7 @@ func (s *Store) withoutSource(tp protocol.TopicPartition, topicID protocol.UUID,
 	s.logCounts = nil
 	s.mu.Unlock()
 	if future.owner != dir || future.TopicID() != topicID || future.moveID == staleMoveID {
-		return nil, s.setAside(future.owner, future, tp)
+		return nil, s.setAside(future, tp)
 	}
 	if err := future.MarkIncomplete(); err != nil {
 		s.mu.Lock()

@@ -412,19 +412,22 @@ func (s *Store) SetAside(tp protocol.TopicPartition) error {
 	errs := []error{err}
 	for _, l := range []*Log{l, future} {
 		if l != nil {
-			errs = append(errs, s.setAside(l.owner, l, tp))
+			errs = append(errs, s.setAside(l, tp))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (s *Store) setAside(d *Dir, l *Log, tp protocol.TopicPartition) error {
-	wasOffline := d.Err() != nil
+func (s *Store) setAside(l *Log, tp protocol.TopicPartition) error {
+	d := l.owner
+	if d.Err() != nil {
+		// Earlier writes, such as the mark of a cancelled move, may have failed. A start with that directory decides again.
+		l.abandon()
+		return nil
+	}
 	path, err := l.retire(tp, strayDirSuffix)
 	if err == nil {
 		err = d.syncNames()
-	} else if wasOffline {
-		return nil // a start with that directory sets the log aside
 	}
 	if isFull(err) {
 		return err // Create finds the directory, and refuses to replace it

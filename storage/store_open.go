@@ -211,7 +211,7 @@ func (s *Store) openAtStart(copies ...foundLog) error {
 		s.mu.Lock()
 		delete(s.logs, tp)
 		s.mu.Unlock()
-		return s.unlessFull(s.setAside(l.owner, l, tp))
+		return s.unlessFull(s.setAside(l, tp))
 	}
 	return nil
 }
