@@ -191,7 +191,7 @@ func (c *dirCheck) describe(path string) (fsck.Replica, LogOptions) {
 		Config:         DefaultLogConfig(),
 		Clean:          c.report.CleanShutdown,
 		KeepDamage:     true,
-		needsTopicID:   c.formatted,
+		wasFound:       c.formatted,
 		verifyReads:    VerifyPreexisting, // the broker's default, with which recovery begins at a resume point
 		RecoveryPoint:  c.checkpoints[checkpoint.RecoveryPointFile][tp],
 		LogStartOffset: c.checkpoints[checkpoint.LogStartOffsetFile][tp],

@@ -141,7 +141,8 @@ type LogOptions struct {
 	highWatermark int64 // from the checkpoint
 	history       history
 	isPreview     bool // the log is opened on a view that discards all changes
-	mustExist     bool // a missing directory is an error, and is not created
-	needsTopicID  bool // a log with records must have partition.metadata
+	// wasFound is set for a replica that was found in a log directory. Its directory is not created again if it
+	// is missing, and it must have partition.metadata if it has records.
+	wasFound      bool
 	internalTopic bool // the log belongs to a coordinator
 }

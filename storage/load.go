@@ -89,7 +89,7 @@ func isOperational(err error) bool {
 func (l *Log) loadLocked() error {
 	entries, err := l.fs.ReadDir(l.path)
 	// An empty directory in the place of a removed replica would pass for a replica that has lost its files.
-	if errors.Is(err, fs.ErrNotExist) && !l.opts.mustExist {
+	if errors.Is(err, fs.ErrNotExist) && !l.opts.wasFound {
 		l.dirDirty, l.parentSynced = true, false
 		entries, err = nil, l.fs.Mkdir(l.path)
 	}
@@ -185,7 +185,7 @@ func (l *Log) loadTopicID(entries []vfs.Entry) error {
 			}
 			return nil
 		}
-	} else if l.opts.needsTopicID && (l.opts.RecoveryPoint > 0 || hasRecords(l.fs, l.path, entries)) {
+	} else if l.opts.wasFound && (l.opts.RecoveryPoint > 0 || hasRecords(l.fs, l.path, entries)) {
 		// Without a topic ID, the broker would treat the log as a stray, and serve an empty log in
 		// its place.
 		return lostTopicID(l.path, errors.New("the file is missing"))
@@ -507,7 +507,7 @@ func (l *Log) loadEndsLocked(entries []vfs.Entry) error {
 		}
 	}
 	if len(l.segments) == 0 {
-		if l.opts.needsTopicID && l.topicID == protocol.ZeroUUID {
+		if l.opts.wasFound && l.topicID == protocol.ZeroUUID {
 			start = 0 // The next start would take a later segment for a sign of records whose topic is unknown.
 		}
 		s, err := l.createLocked(start)

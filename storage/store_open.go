@@ -235,7 +235,7 @@ func online(copies []foundLog) []foundLog {
 func (s *Store) optionsFor(f foundLog) LogOptions {
 	opts := s.options(f.dir, f.tp)
 	opts.Clean, opts.highWatermark = f.dir.clean, f.dir.savedHighWatermark(f.tp)
-	opts.mustExist, opts.needsTopicID, opts.history = true, true, f.dir.historyOf(f.tp)
+	opts.wasFound, opts.history = true, f.dir.historyOf(f.tp)
 	f.dir.applySaved(f.tp, &opts)
 	return opts
 }

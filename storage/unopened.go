@@ -116,7 +116,7 @@ func (s *Store) chooseCopy(copies []foundLog, topicID protocol.UUID) (foundLog, 
 			highWatermark:  o.highWatermark,
 			history:        o.history,
 			recordedStart:  o.recordedStart,
-			needsTopicID:   true,
+			wasFound:       true,
 			isPreview:      true,
 		})
 		if err != nil {
