@@ -112,8 +112,7 @@ func (m *monitor) run(ctx context.Context, heartbeat func()) {
 			offset = img.Offset()
 			m.follow(ctx, pingedPeers(img, m.cfg.NodeID))
 		}
-		m.pollDisk()
-		disk, report := m.disk.Load(), new(liveness.Report)
+		disk, report := m.pollDisk(), new(liveness.Report)
 		report.Silent, report.Unreached = m.pollPeers()
 		m.latest.Store(report)
 		if disk.hang > 0 || len(report.Silent) > 0 {
@@ -180,11 +179,11 @@ func (m *monitor) pollPeers() (silent, unreached []liveness.Peer) {
 	return silent, unreached
 }
 
-// pollDisk publishes the state of the disks, and then acts on a hang.
-func (m *monitor) pollDisk() {
+// pollDisk publishes the state of the disks, acts on a hang, and returns the state.
+func (m *monitor) pollDisk() diskState {
 	d := &m.cfg.Detection
 	if d.PollWrites == nil {
-		return
+		return diskState{}
 	}
 	pending, limit := time.Duration(d.PollWrites())*pingInterval, m.cfg.SessionTimeout
 	var raftPending time.Duration
@@ -208,6 +207,7 @@ func (m *monitor) pollDisk() {
 			d.DiskHangs()
 		}
 	}
+	return disk
 }
 
 // noteWrites judges the disks by the pending times of the partitions' writes, and of all writes.
