@@ -21,10 +21,7 @@ func TestTruncationDoesNotCutAtADamagedHeader(t *testing.T) {
 					r := fullReplica(t)
 					r.flip(damaged, at, bits)
 					check(t, r.TruncateTo(end))
-					for i := end; i < replicaEnd; i++ {
-						_, err := r.AppendAsFollower(replicaBatch(t, i))
-						check(t, err)
-					}
+					r.appendFrom(end)
 					r.scrub()
 					check(t, r.repair(healthy))
 					r.expectIntact()

@@ -425,10 +425,7 @@ func TestTruncationDoesNotHideASegmentThatWasRemoved(t *testing.T) {
 			if triesRepair {
 				check(t, r.repair())
 			}
-			for i := 19; i < replicaEnd; i++ {
-				_, err := r.AppendAsFollower(replicaBatch(t, i))
-				check(t, err)
-			}
+			r.appendFrom(19)
 
 			r.open(r.mem.Kill())
 			r.scrub()

@@ -68,6 +68,15 @@ func fullReplica(t *testing.T, without ...int) *testReplica {
 	return r
 }
 
+// appendFrom appends the batches from an offset to the end again, as a follower does after a truncation.
+func (r *testReplica) appendFrom(offset int) {
+	r.t.Helper()
+	for i := offset; i < replicaEnd; i++ {
+		_, err := r.AppendAsFollower(replicaBatch(r.t, i))
+		check(r.t, err)
+	}
+}
+
 func (r *testReplica) Fetch(_ context.Context, offset int64) ([]byte, error) {
 	s, err := r.Read(offset, 500, math.MaxInt64, true)
 	if err != nil {
@@ -371,10 +380,7 @@ func TestTruncationOfDamagedSegment(t *testing.T) {
 			if r.open(r.mem.Crash(nil)); r.LEO() != int64(to) {
 				t.Fatalf("truncated to %d, but ends at %d", to, r.LEO())
 			}
-			for i := to; i < replicaEnd; i++ {
-				_, err := r.AppendAsFollower(replicaBatch(t, i))
-				check(t, err)
-			}
+			r.appendFrom(to)
 			r.expectDamage(12, int64(min(max(to, 12), 14)))
 			check(t, r.repair(fullReplica(t)))
 			r.expectIntact()
