@@ -255,7 +255,7 @@ func (v *visitor) request(c *clientConn, p probe, timeout time.Duration) bool {
 	if timeout < patience {
 		c.hasAbandoned.Store(true)
 	}
-	isLarge := len(kmsg.NewRequestFormatter(kmsg.FormatterClientID(v.name)).AppendRequest(nil, p.req, 0)) > readBufferSize
+	isLarge := len(p.frame(0, v.name)) > readBufferSize
 	if isLarge {
 		c.largeRequests.Add(1)
 	}

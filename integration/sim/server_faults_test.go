@@ -106,7 +106,7 @@ func (v *visitor) neverRead() {
 		if err != nil {
 			return
 		}
-		v.serverNode().unread.add(c.LocalAddr())
+		v.serverNode().addUnread(c.LocalAddr())
 		p := oneOf(v.rng, v.fetch(0, 1<<20), v.unknownTopics(oneOf(v.rng, 400, 900)), v.describeConfigs(oneOf(v.rng, 4, 16)))
 		for range 1 + v.rng.IntN(6) {
 			c.send(c.frames(p))

@@ -143,8 +143,8 @@ type serverNode struct {
 	lastFull atomic.Int64
 	// longRoundEnd is the wait.Stamp before which no new round of turns begins. It is set at most once.
 	longRoundEnd atomic.Int64
-	// unread has the connections whose clients never read.
-	unread addressList
+	// unread has the addresses of the clients that never read. It is guarded by run.mu.
+	unread []string
 }
 
 // open gives a starting node its listeners, and serves its controller.
@@ -259,29 +259,20 @@ func (sn *serverNode) accepted() []*simnet.Conn {
 	return slices.DeleteFunc(sn.process.Conns(), func(c *simnet.Conn) bool { return portOf(c.LocalAddr()) > securePort })
 }
 
-// addressList has the clients' addresses of some connections.
-type addressList struct {
-	mu        sync.Mutex
-	addresses []string
-}
-
-func (l *addressList) add(address net.Addr) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.addresses = append(l.addresses, address.String())
-}
-
-func (l *addressList) all() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.addresses)
+// addUnread notes the address of a client that never reads.
+func (sn *serverNode) addUnread(address net.Addr) {
+	sn.run.mu.Lock()
+	defer sn.run.mu.Unlock()
+	sn.unread = append(sn.unread, address.String())
 }
 
 // isBehindUnreadResponses reports whether the node is still closing the connections of clients that never read, and
 // they are so many that this may outlast a client's patience. With the seeds' memory, one such connection can hold a
 // whole budget until its write times out.
 func (sn *serverNode) isBehindUnreadResponses() bool {
-	unread := sn.unread.all()
+	sn.run.mu.Lock()
+	unread := sn.unread
+	sn.run.mu.Unlock()
 	isUnread := func(c *simnet.Conn) bool { return slices.Contains(unread, c.RemoteAddr().String()) }
 	return time.Duration(len(unread))*transferTimeout > patience && slices.ContainsFunc(sn.accepted(), isUnread)
 }
