@@ -120,8 +120,13 @@ func (o *outages) cut() (away *node) {
 		o.interruptRecovery(away)
 	}
 	o.drive(time.Second, nil)
+	var awaitedSince time.Time
 	o.load.ledger.settle(func(*actor) string {
-		if away != nil && o.awaitsReplicaAfterHole() {
+		if away == nil || !o.awaitsReplicaAfterHole() {
+			awaitedSince = time.Time{}
+		} else if awaitedSince.IsZero() {
+			awaitedSince = time.Now()
+		} else if time.Since(awaitedSince) > electionPatience {
 			o.after(0, "", away.start)
 			away = nil
 		}
@@ -131,17 +136,20 @@ func (o *outages) cut() (away *node) {
 	return away
 }
 
-// awaitsReplicaAfterHole reports whether a partition has no leader, and recovery has cut a complete batch from a running
-// replica. A power loss that writes batches out of order looks like damage to synced records, so that replica cannot
-// prove that the broker that is away has no more.
+// electionPatience outlasts the registration of the brokers, and the controller's wait of 3 s for the absent one's report.
+const electionPatience = 10 * time.Second
+
+// awaitsReplicaAfterHole reports whether a partition has no leader, and recovery has cut a complete batch from the log of
+// its last leader. A power loss that writes batches out of order looks like damage to synced records, so that replica
+// cannot prove that the broker that is away has no more.
 func (o *outages) awaitsReplicaAfterHole() bool {
 	for t := range o.check.newestImage().Topics() {
 		for p := range t.Partitions() {
-			hasHole := func(id protocol.NodeID) bool {
-				log := o.check.log(id, t, p.ID)
-				return log != nil && log.Recovery().Cut && !log.Recovery().Torn
+			if p.Leader >= 0 || len(p.ELR) == 0 || len(p.LastKnownELR) == 0 {
+				continue
 			}
-			if p.Leader < 0 && len(p.ELR) > 0 && slices.ContainsFunc(p.Replicas, hasHole) {
+			lastLeader := p.LastKnownELR[0]
+			if log := o.check.log(lastLeader, t, p.ID); log != nil && log.Recovery().Cut && !log.Recovery().Torn {
 				return true
 			}
 		}
