@@ -25,7 +25,8 @@ import (
 // damageState is guarded by Log.mu.
 type damageState struct {
 	ranges map[*segment.Segment][]damage.Range // in file order; never modified in place
-	saved  []damage.Range                      // the content of sidefile.Damage
+	// saved and savedEnds are the content of sidefile.Damage: the confirmed ranges, and the suspected gaps.
+	saved, savedEnds []damage.Range
 	// requested are the base offsets of the segments to inspect, inspected those that were.
 	requested, inspected map[int64]bool
 	// transactional is set if a damaged segment has transactions.
@@ -196,10 +197,17 @@ func (l *Log) readDamageFile(entries []vfs.Entry) error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(data, &l.damage.saved); err != nil {
+	var listed []damage.Range
+	if err := json.Unmarshal(data, &listed); err != nil {
 		l.log.Warn().Err(err).Str("path", sidefile.Damage.Path(l.path)).Msg("removing an unreadable list of damage; the scrub will find the damage again")
-		l.damage.saved = nil
 		return sidefile.Damage.RemoveUnsynced(l.fs, l.path)
+	}
+	for _, r := range listed {
+		if r.Suspected {
+			l.damage.savedEnds = append(l.damage.savedEnds, r)
+		} else {
+			l.damage.saved = append(l.damage.saved, r)
+		}
 	}
 	return nil
 }
@@ -223,21 +231,23 @@ func (l *Log) confirmedDamageLocked(below int64) (ranges []damage.Range) {
 	return ranges
 }
 
-// writeDamage replaces sidefile.Damage, if it differs. The caller holds syncing.
+// writeDamage replaces sidefile.Damage with the ranges and the suspected ends, if it differs. The caller holds syncing.
 func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
 	l.mu.Lock()
-	err, same := l.usableLocked(), slices.Equal(ranges, l.damage.saved)
+	ends := l.suspectedEndsLocked()
+	err, same := l.usableLocked(), slices.Equal(ranges, l.damage.saved) && slices.Equal(ends, l.damage.savedEnds)
 	l.mu.Unlock()
 	if err != nil || same {
 		return err
 	}
-	if len(ranges) > 0 {
-		data, _ := json.Marshal(ranges) // numbers and strings always encode
+	listed := slices.Concat(ends, ranges)
+	if len(listed) > 0 {
+		data, _ := json.Marshal(listed) // numbers and strings always encode
 		err = sidefile.Damage.ReplaceUnsynced(l.fs, l.path, data)
 	}
-	if len(ranges) == 0 || (isFull(err) && truncates) {
+	if len(listed) == 0 || (isFull(err) && truncates) {
 		// After a truncation, no list is better than the old one.
-		ranges, err = nil, sidefile.Damage.RemoveUnsynced(l.fs, l.path)
+		ranges, ends, err = nil, nil, sidefile.Damage.RemoveUnsynced(l.fs, l.path)
 	}
 	if err == nil {
 		err = l.fs.SyncDir(l.path)
@@ -247,7 +257,7 @@ func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.damage.saved = ranges
+	l.damage.saved, l.damage.savedEnds = ranges, ends
 	return nil
 }
 

@@ -261,7 +261,8 @@ func (h *health) list() []*Log {
 func (h *health) maybeRemove(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.usableLocked() != nil || len(l.damageLocked())+len(l.damage.requested)+len(l.damage.saved)+len(l.doubtfulRangeLocked()) == 0 {
+	listed := len(l.damage.saved) + len(l.damage.savedEnds)
+	if l.usableLocked() != nil || len(l.damageLocked())+len(l.damage.requested)+listed+len(l.doubtfulRangeLocked()) == 0 {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		delete(h.logs, l)

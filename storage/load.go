@@ -56,6 +56,9 @@ func OpenLog(fsys vfs.FS, path string, opts LogOptions) (*Log, error) {
 	}
 	l.mu.Unlock()
 	if err == nil {
+		err = l.saveSuspectedEnds()
+	}
+	if err == nil {
 		err = l.maybeSettleStart()
 	}
 	if err == nil && opts.resumes != nil {

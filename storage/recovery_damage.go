@@ -83,14 +83,6 @@ func (l *Log) showsCompactionLocked(segments []*segment.Segment) (bool, error) {
 	return false, nil
 }
 
-// suspectEndLocked leaves it to a repair to tell why a segment ends below the next one's base
-// offset. Kafka's cleaner leaves such gaps, and without indexes and a recovery point they look
-// like writes that a power loss has taken.
-func (l *Log) suspectEndLocked(s *segment.Segment, next int64) {
-	gap := damage.Range{From: s.Next, To: next, Start: s.Size, End: s.Size, Reason: "batches are missing", Suspected: true}
-	l.setDamageLocked(s, findings{ranges: append(slices.Clone(l.damage.ranges[s]), gap)})
-}
-
 // keepsLocked reports whether recovery leaves a range of segment i in place for a repair.
 // Otherwise it truncates the log there.
 func (l *Log) keepsLocked(i int, r damage.Range) bool {
@@ -203,6 +195,7 @@ func (l *Log) finishDamageLocked() error {
 		l.damage.verifyBelow = math.MaxInt64
 	}
 	found := l.damageLocked()
+	l.restoreSuspectedEndsLocked()
 	for _, r := range l.damage.saved {
 		l.opts.health.add(l)
 		l.damage.noteReplay(r.From, l.leo) // the last process may have
