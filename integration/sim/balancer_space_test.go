@@ -15,7 +15,9 @@ import (
 // The free shares of a volume, in thousandths.
 const (
 	reserveShare = 50
-	shortShare   = 125
+	// nearlyFull is too close to the reserve for the writes at the end of a run.
+	nearlyFull = 75
+	shortShare = 125
 	// needsRelief is short of space, and far enough from the reserve for the writes of a run.
 	needsRelief = 120
 	// nearlyShort has no room for a replica.
@@ -37,6 +39,17 @@ func (w *world) limitDisks() {
 		}
 		w.tracef("node %d has %d thousandths of its volume free", n.id, share)
 		n.leave(share)
+	}
+}
+
+// growFullVolumes adds space where a run has written more than its margin. The other brokers may have no room
+// either, so only an operator can keep such a broker's replicas from being withdrawn.
+func (w *world) growFullVolumes() {
+	for _, n := range w.brokers() {
+		if total, free, _ := n.fs.Space(root); free < total*nearlyFull/1000 {
+			w.tracef("node %d gets more space", n.id)
+			n.freeSpace()
+		}
 	}
 }
 

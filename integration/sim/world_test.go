@@ -121,6 +121,9 @@ func (w *world) boot() {
 
 // checkHealed waits for a cluster without faults and load to be whole, and compares everything.
 func (w *world) checkHealed() {
+	if w.mix.smallDisks {
+		w.growFullVolumes()
+	}
 	if w.mix.balancer {
 		w.awaitRepairs()
 		w.awaitWhole()
