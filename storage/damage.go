@@ -25,8 +25,8 @@ import (
 // damageState is guarded by Log.mu.
 type damageState struct {
 	ranges map[*segment.Segment][]damage.Range // in file order; never modified in place
-	// saved and savedEnds are the content of sidefile.Damage: the confirmed ranges, and the suspected gaps.
-	saved, savedEnds []damage.Range
+	saved  []damage.Range                      // the content of sidefile.Damage
+	ends   suspectedEnds
 	// requested are the base offsets of the segments to inspect, inspected those that were.
 	requested, inspected map[int64]bool
 	// transactional is set if a damaged segment has transactions.
@@ -189,27 +189,26 @@ func (l *Log) skipDamageLocked(s *segment.Segment) func(position int64) int64 {
 }
 
 // readDamageFile is called before the segments are loaded.
-func (l *Log) readDamageFile(entries []vfs.Entry) error {
-	if !l.opts.KeepDamage || !sidefile.Damage.IsAmong(entries) {
-		return nil
-	}
-	data, err := sidefile.Damage.Read(l.fs, l.path)
-	if err != nil {
+func (l *Log) readDamageFile(entries []vfs.Entry) (err error) {
+	if l.damage.saved, err = l.readRanges(sidefile.Damage, entries); err != nil {
 		return err
 	}
-	var listed []damage.Range
-	if err := json.Unmarshal(data, &listed); err != nil {
-		l.log.Warn().Err(err).Str("path", sidefile.Damage.Path(l.path)).Msg("removing an unreadable list of damage; the scrub will find the damage again")
-		return sidefile.Damage.RemoveUnsynced(l.fs, l.path)
+	return l.readSuspectedEnds(entries)
+}
+
+func (l *Log) readRanges(file sidefile.File, entries []vfs.Entry) (ranges []damage.Range, _ error) {
+	if !l.opts.KeepDamage || !file.IsAmong(entries) {
+		return nil, nil
 	}
-	for _, r := range listed {
-		if r.Suspected {
-			l.damage.savedEnds = append(l.damage.savedEnds, r)
-		} else {
-			l.damage.saved = append(l.damage.saved, r)
-		}
+	data, err := file.Read(l.fs, l.path)
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	if err := json.Unmarshal(data, &ranges); err != nil {
+		l.log.Warn().Err(err).Str("path", file.Path(l.path)).Msg("removing an unreadable list of damage; the scrub will find the damage again")
+		return nil, file.RemoveUnsynced(l.fs, l.path)
+	}
+	return ranges, nil
 }
 
 // saveDamage writes sidefile.Damage with the ranges below an offset. The caller holds syncing.
@@ -231,23 +230,21 @@ func (l *Log) confirmedDamageLocked(below int64) (ranges []damage.Range) {
 	return ranges
 }
 
-// writeDamage replaces sidefile.Damage with the ranges and the suspected ends, if it differs. The caller holds syncing.
+// writeDamage replaces sidefile.Damage, if it differs. The caller holds syncing.
 func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
 	l.mu.Lock()
-	ends := l.suspectedEndsLocked()
-	err, same := l.usableLocked(), slices.Equal(ranges, l.damage.saved) && slices.Equal(ends, l.damage.savedEnds)
+	err, same := l.usableLocked(), slices.Equal(ranges, l.damage.saved)
 	l.mu.Unlock()
 	if err != nil || same {
 		return err
 	}
-	listed := slices.Concat(ends, ranges)
-	if len(listed) > 0 {
-		data, _ := json.Marshal(listed) // numbers and strings always encode
+	if len(ranges) > 0 {
+		data, _ := json.Marshal(ranges) // numbers and strings always encode
 		err = sidefile.Damage.ReplaceUnsynced(l.fs, l.path, data)
 	}
-	if len(listed) == 0 || (isFull(err) && truncates) {
+	if len(ranges) == 0 || (isFull(err) && truncates) {
 		// After a truncation, no list is better than the old one.
-		ranges, ends, err = nil, nil, sidefile.Damage.RemoveUnsynced(l.fs, l.path)
+		ranges, err = nil, sidefile.Damage.RemoveUnsynced(l.fs, l.path)
 	}
 	if err == nil {
 		err = l.fs.SyncDir(l.path)
@@ -257,7 +254,7 @@ func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.damage.saved, l.damage.savedEnds = ranges, ends
+	l.damage.saved = ranges
 	return nil
 }
 

@@ -204,34 +204,6 @@ func TestCompactedLogSurvivesACrashWithoutIndexesAndCheckpoints(t *testing.T) {
 	}
 }
 
-// The log shows compaction, so that a scrub takes the gap for harmless once the segment has been synced.
-func TestGapThatRecoverySuspectsIsStillRepairedAfterARestart(t *testing.T) {
-	for name, restart := range map[string]func(*testReplica){
-		"a clean shutdown": func(r *testReplica) { closeStore(r.t, r.store, 1); r.open(r.mem) },
-		"a crash":          func(r *testReplica) { r.open(r.mem.Kill()) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := fullReplica(t, 13)
-			closeStore(t, r.store, 1)
-			r.edit(10, func(data []byte) []byte { return data[:7*replicaBatchBytes] })
-			check(t, segment.RemoveIndexFiles(r.mem, r.Path(), 10))
-			check(t, errors.Join(r.mem.Remove("/d/"+cleanShutdownFile), r.mem.Remove("/d/"+checkpoint.RecoveryPointFile)))
-			r.open(r.mem)
-			check(t, errors.Join(r.Flush(replicaEnd), r.store.checkpointRecoveryPoints(r.owner)))
-
-			restart(r)
-			want := []DamagedRange{{From: 18, To: 20, Suspected: true}}
-			if got := r.Damage(); !slices.Equal(got, want) {
-				t.Errorf("the damage after the restart is %v, want %v", got, want)
-			}
-			check(t, r.repair(fullReplica(t, 13)))
-			expectEqual(t, "the number of records", len(values(t, r.Log, 0)), replicaEnd-1)
-			restart(r)
-			expectEqual(t, "the number of damaged ranges after the repair", len(r.Damage()), 0)
-		})
-	}
-}
-
 func TestRaisedLastOffsetMakesTheLogIncomplete(t *testing.T) {
 	r := unflushedReplica(t, 9)
 	r.flip(9, 6, 1)

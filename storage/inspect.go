@@ -53,6 +53,7 @@ func findDamage(scan damage.Scan) (f findings, err error) {
 func (l *Log) scanLocked(file io.ReaderAt, base, size, end int64) damage.Scan {
 	epochs, saved, index := l.epochs.Entries, l.damage.saved, l.file(base, segment.IndexSuffix)
 	orphans, firstDirty, localStart := l.damage.orphans, l.compaction.firstDirty, l.localStartLocked()
+	suspectedEnds := l.damage.ends.gaps
 	return damage.Scan{
 		File: file, Base: base, End: size, From: base, To: end, Limit: end,
 		Epoch: func(offset int64) int32 {
@@ -71,6 +72,8 @@ func (l *Log) scanLocked(file io.ReaderAt, base, size, end int64) damage.Scan {
 				return damage.Harmless
 			case listed, last && endIsLost():
 				return damage.Damaged
+			case last && listsGap(suspectedEnds, gap):
+				return damage.Suspected
 			case !last, gap.From < firstDirty, damage.ShowsCompaction(file, base, gap.Start):
 				return damage.Harmless
 			}
@@ -213,6 +216,7 @@ func (l *Log) inspectSoonLocked(base int64) {
 // inspectRequested runs the requested inspections and saves the list of damage.
 func (l *Log) inspectRequested() {
 	l.mu.Lock()
+	l.maybeRetryEndsLocked()
 	requested := slices.Sorted(maps.Keys(l.damage.requested))
 	l.mu.Unlock()
 	for _, base := range requested {
@@ -224,6 +228,7 @@ func (l *Log) inspectRequested() {
 		delete(l.damage.requested, base)
 		l.mu.Unlock()
 	}
+	_ = l.saveSuspectedEnds() // An error is logged.
 	// A start takes what is listed as synced. An error is logged, or means a full volume.
 	if ranges := l.Damage(); len(ranges) == 0 || l.Flush(ranges[len(ranges)-1].To) == nil {
 		l.syncing.Lock()
@@ -261,8 +266,8 @@ func (h *health) list() []*Log {
 func (h *health) maybeRemove(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	listed := len(l.damage.saved) + len(l.damage.savedEnds)
-	if l.usableLocked() != nil || len(l.damageLocked())+len(l.damage.requested)+listed+len(l.doubtfulRangeLocked()) == 0 {
+	remembered := len(l.damage.saved) + len(l.damage.ends.gaps) + len(l.damage.ends.saved)
+	if l.usableLocked() != nil || len(l.damageLocked())+len(l.damage.requested)+remembered+len(l.doubtfulRangeLocked()) == 0 {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		delete(h.logs, l)

@@ -240,8 +240,11 @@ func (r *repair) dismiss(bad damage.Range, cause error) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if cause != errHarmless {
+	if cause == errHarmless {
+		l.forgetSuspectedEndLocked(bad)
+	} else {
 		l.warnUnconfirmedLocked(bad, cause)
+		l.retryEndLaterLocked(bad)
 	}
 	l.damage.ranges[r.segment] = slices.DeleteFunc(slices.Clone(l.damage.ranges[r.segment]), func(other damage.Range) bool {
 		return other == bad

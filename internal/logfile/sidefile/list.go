@@ -46,6 +46,9 @@ var (
 var (
 	// Damage lists the damaged ranges of a log. A start scans their segments again.
 	Damage = File{"klamm.damage", PartitionDir}
+	// SuspectedGaps lists the gaps that recovery could not explain, until another replica has answered for them.
+	// They are not in Damage, because earlier releases would take them for confirmed damage.
+	SuspectedGaps = File{"klamm.suspected-gaps", PartitionDir}
 	// DiscardDamage is created by an operator who gives up the records that no replica can supply.
 	// One repair obeys and removes it.
 	DiscardDamage = File{"klamm.discard-damage", PartitionDir}

@@ -23,7 +23,7 @@ type Range struct {
 	Reason string `json:"reason"`
 	// Suspected is set if there can be a harmless cause, such as an earlier compaction.
 	// Only another replica can tell.
-	Suspected bool `json:"suspected,omitempty"`
+	Suspected bool `json:"-"`
 }
 
 // Verdict is what a gap in the offsets means.

@@ -1,0 +1,108 @@
+package storage
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/storage/internal/checkpoint"
+)
+
+// suspectingReplica returns a flushed replica whose recovery has found the offsets 18 and 19 missing. Their segment
+// also lacks offset 13, so a scan takes it for compacted.
+func suspectingReplica(t *testing.T) *testReplica {
+	r := fullReplica(t, 13)
+	closeStore(t, r.store, 1)
+	r.edit(10, func(data []byte) []byte { return data[:7*replicaBatchBytes] })
+	check(t, segment.RemoveIndexFiles(r.mem, r.Path(), 10))
+	check(t, errors.Join(r.mem.Remove("/d/"+cleanShutdownFile), r.mem.Remove("/d/"+checkpoint.RecoveryPointFile)))
+	r.open(r.mem)
+	check(t, errors.Join(r.Flush(replicaEnd), r.store.checkpointRecoveryPoints(r.owner)))
+	return r
+}
+
+func (r *testReplica) advanceClock(by time.Duration) {
+	now := r.now
+	r.now = func() time.Time { return now().Add(by) }
+}
+
+func (r *testReplica) expectFile(file sidefile.File, want bool) {
+	r.t.Helper()
+	exists, err := file.Exists(r.mem, r.Path())
+	check(r.t, err)
+	expectEqual(r.t, "whether "+file.Name+" exists", exists, want)
+}
+
+func TestGapThatRecoverySuspectsIsKeptUntilAReplicaAnswers(t *testing.T) {
+	for name, disturb := range map[string]func(*testReplica){
+		"a clean shutdown": func(r *testReplica) {
+			closeStore(r.t, r.store, 1)
+			r.open(r.mem)
+		},
+		"a crash": func(r *testReplica) { r.open(r.mem.Kill()) },
+		"a scrub": (*testReplica).scrub,
+		"a repair without a source, and a crash": func(r *testReplica) {
+			check(r.t, r.repair())
+			r.inspectRequested()
+			r.open(r.mem.Kill())
+		},
+		"a repair without a source, and a pause": func(r *testReplica) {
+			check(r.t, r.repair())
+			r.inspectRequested()
+			expectEqual(r.t, "the number of ranges at which readers stop", len(r.Damage()), 0)
+			r.advanceClock(firstGapRetry)
+			r.inspectRequested()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := suspectingReplica(t)
+			disturb(r)
+			if got, want := r.Damage(), []DamagedRange{{From: 18, To: 20, Suspected: true}}; !slices.Equal(got, want) {
+				t.Errorf("the damage is %v, want %v", got, want)
+			}
+			r.expectFile(sidefile.Damage, false) // An earlier release would take the gap for confirmed.
+
+			check(t, r.repair(fullReplica(t, 13)))
+			expectEqual(t, "the number of records", len(values(t, r.Log, 0)), replicaEnd-1)
+			r.inspectRequested()
+			r.expectFile(sidefile.SuspectedGaps, false)
+		})
+	}
+}
+
+func TestHarmlessGapIsForgotten(t *testing.T) {
+	for name, settle := range map[string]func(*testReplica){
+		"another replica has the gap too": func(r *testReplica) { check(r.t, r.repair(fullReplica(r.t, 13, 18, 19))) },
+		"there is no other replica":       func(r *testReplica) { r.SetOnlyReplica(true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := suspectingReplica(t)
+			r.expectFile(sidefile.SuspectedGaps, true)
+			settle(r)
+			r.inspectRequested()
+			r.open(r.mem.Kill())
+			r.scrub()
+			expectEqual(t, "the number of damaged ranges", len(r.Damage()), 0)
+			r.expectFile(sidefile.SuspectedGaps, false)
+		})
+	}
+}
+
+func TestCleanerWaitsForALimitedTimeWhileNoReplicaAnswers(t *testing.T) {
+	r := suspectingReplica(t)
+	check(t, r.repair())
+	cfg := r.Config()
+	cfg.Compaction.Enabled = true
+	r.SetConfig(cfg)
+	pass := &cleaning{log: r.Log, truncations: r.compaction.truncations}
+
+	_, err := pass.find(10)
+	expectError(t, "a pass before the limit", err, protocol.ErrKafkaStorageError)
+	r.advanceClock(maxCleanerWait + time.Second)
+	_, err = pass.find(10)
+	check(t, err)
+}
