@@ -126,7 +126,7 @@ func (c *cleaning) checkLocked() error {
 	if l.closed || l.cutting || l.compaction.truncations != c.truncations || !l.cfg.Compaction.Enabled {
 		return errSuperseded
 	}
-	return cmp.Or(l.usableLocked(), l.damageErrLocked(), l.suspectedEndErrLocked())
+	return cmp.Or(l.usableLocked(), l.damageErrLocked())
 }
 
 // findLocked returns the index of a segment of the plan. Without a truncation, only

@@ -63,7 +63,7 @@ func (d *damageState) noteReplay(from, to int64) {
 // DamagedRange is a range of offsets that cannot be read.
 type DamagedRange struct {
 	From, To int64 // To is exclusive
-	// Suspected is set if the cause may be harmless. The next Repair settles that.
+	// Suspected is set if the cause may be harmless. A Repair settles that.
 	Suspected bool
 }
 
@@ -128,7 +128,10 @@ func (l *Log) CheckTransactions() error {
 	if !l.damage.transactional {
 		return nil
 	}
-	return l.damageErrLocked()
+	if ranges := slices.DeleteFunc(l.damageLocked(), l.damage.ends.isSkipped); len(ranges) > 0 {
+		return l.rangeErrLocked(ranges[0])
+	}
+	return nil
 }
 
 func (l *Log) rangeErrLocked(r damage.Range) error {

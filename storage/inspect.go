@@ -216,7 +216,6 @@ func (l *Log) inspectSoonLocked(base int64) {
 // inspectRequested runs the requested inspections and saves the list of damage.
 func (l *Log) inspectRequested() {
 	l.mu.Lock()
-	l.maybeRetryEndsLocked()
 	requested := slices.Sorted(maps.Keys(l.damage.requested))
 	l.mu.Unlock()
 	for _, base := range requested {
@@ -266,7 +265,7 @@ func (h *health) list() []*Log {
 func (h *health) maybeRemove(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	remembered := len(l.damage.saved) + len(l.damage.ends.gaps) + len(l.damage.ends.saved)
+	remembered := len(l.damage.saved) + len(l.damage.ends.saved)
 	if l.usableLocked() != nil || len(l.damageLocked())+len(l.damage.requested)+remembered+len(l.doubtfulRangeLocked()) == 0 {
 		h.mu.Lock()
 		defer h.mu.Unlock()

@@ -23,6 +23,9 @@ const (
 func (l *Log) avoidDamageLocked(s *segment.Segment, r *segment.Reader, q *segment.Query) error {
 	var floor int64 // the position after the damage that precedes the offset
 	for _, bad := range l.damage.ranges[s] {
+		if l.damage.ends.isSkipped(bad) {
+			continue
+		}
 		if q.Offset < bad.From {
 			r.Size, r.End = bad.Start, bad.From
 			break
@@ -97,11 +100,12 @@ func (s *Slice) verify(file io.ReaderAt, to int64, suspects bool) error {
 	l.mu.Lock()
 	scan := l.scanLocked(file, s.segment, s.read.End(), s.next)
 	suspicious := suspects && !l.damage.onlyReplica && !l.damage.inspected[s.segment]
+	ends := l.damage.ends
 	l.mu.Unlock()
 	var found *damage.Range
 	scan.Start, scan.From, scan.To = s.read.Position, s.offset, to
 	scan.Found = func(r damage.Range) bool {
-		if !r.Suspected || suspicious {
+		if !r.Suspected || (suspicious && !ends.isSkipped(r)) {
 			found = &r
 		}
 		return found == nil

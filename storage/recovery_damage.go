@@ -195,7 +195,7 @@ func (l *Log) finishDamageLocked() error {
 		l.damage.verifyBelow = math.MaxInt64
 	}
 	found := l.damageLocked()
-	l.finishSuspectedEndsLocked()
+	l.restoreSuspectedEndsLocked()
 	for _, r := range l.damage.saved {
 		l.opts.health.add(l)
 		l.damage.noteReplay(r.From, l.leo) // the last process may have

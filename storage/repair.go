@@ -229,7 +229,7 @@ func (r *repair) confirm(bad damage.Range) {
 	}
 }
 
-// dismiss makes a suspected range readable again. The next scrub asks anew.
+// dismiss makes a suspected range readable again. The next repair or scrub asks anew.
 func (r *repair) dismiss(bad damage.Range, cause error) error {
 	l := r.log
 	// A scrub suspects a gap only at the end of a segment, so no append may follow it there.
@@ -240,12 +240,13 @@ func (r *repair) dismiss(bad damage.Range, cause error) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if cause == errHarmless {
-		l.forgetSuspectedEndLocked(bad)
-	} else {
+	if cause != errHarmless {
+		if l.awaitsAnswerLocked(bad, cause) {
+			return nil
+		}
 		l.warnUnconfirmedLocked(bad, cause)
-		l.retryEndLaterLocked(bad)
 	}
+	l.forgetSuspectedEndLocked(bad)
 	l.damage.ranges[r.segment] = slices.DeleteFunc(slices.Clone(l.damage.ranges[r.segment]), func(other damage.Range) bool {
 		return other == bad
 	})

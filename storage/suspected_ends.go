@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/storage/internal/damage"
@@ -14,40 +13,34 @@ import (
 
 // Only recovery knows that a segment that ends early may not have been synced. After the next flush, a scan
 // of a compacted log would take the gap for harmless. So the log remembers such gaps, also across restarts,
-// until another replica has answered for them. If none answers, readers skip them, and a later repair asks again.
+// until another replica has answered for them.
 
-const (
-	firstGapRetry, maxGapRetry = 5 * time.Second, 5 * time.Minute
-	// maxCleanerWait limits how long an absent replica keeps the log from being compacted.
-	maxCleanerWait = time.Hour
-)
+// maxAnswerWait limits how long absent replicas keep a log from being compacted or moved.
+const maxAnswerWait = time.Hour
 
-// suspectedEnds is guarded by Log.mu.
+// suspectedEnds is guarded by Log.mu. Its slices are never modified in place.
 type suspectedEnds struct {
-	gaps  []damage.Range // never modified in place
+	gaps  []damage.Range
 	saved []damage.Range // the content of sidefile.SuspectedGaps
-	// retryAt is when the gaps that readers skip are suspected again, or zero.
-	retryAt time.Time
-	backoff wait.Backoff
-	// cleanerWaitsUntil keeps the cleaner from rewriting the segments, after which no repair could fill their gaps.
-	cleanerWaitsUntil time.Time
+	// unanswered are the gaps for which a repair has asked in vain. They stay suspected, but readers skip them.
+	// Otherwise replicas with the same gap could never answer each other.
+	unanswered []damage.Range
+	giveUpAt   time.Time
 }
 
 // suspectEndLocked leaves it to a repair to tell why a segment ends below the next one's base
 // offset. Kafka's cleaner leaves such gaps, and without indexes and a recovery point they look
 // like writes that a power loss has taken.
-func (l *Log) suspectEndLocked(s *segment.Segment, next int64) {
-	gap := damage.Range{From: s.Next, To: next, Start: s.Size, End: s.Size, Reason: "batches are missing"}
-	l.forgetSuspectedEndLocked(gap)
-	l.damage.ends.gaps = append(l.damage.ends.gaps, gap)
-	l.suspectLocked(s, gap)
+func (l *Log) suspectEndLocked(s *segment.Segment, next int64) damage.Range {
+	gap := damage.Range{From: s.Next, To: next, Start: s.Size, End: s.Size, Reason: "batches are missing", Suspected: true}
+	l.setDamageLocked(s, findings{ranges: append(slices.Clone(l.damage.ranges[s]), gap)})
+	return gap
 }
 
-func (l *Log) suspectLocked(s *segment.Segment, gap damage.Range) {
-	gap.Suspected = true
-	if !listsGap(l.damage.ranges[s], gap) {
-		l.setDamageLocked(s, findings{ranges: append(slices.Clone(l.damage.ranges[s]), gap)})
-	}
+func (l *Log) rememberSuspectedEndLocked(gap damage.Range) {
+	l.forgetSuspectedEndLocked(gap)
+	gap.Suspected = false // as it is read from the file
+	l.damage.ends.gaps = append(l.damage.ends.gaps, gap)
 }
 
 func (l *Log) forgetSuspectedEndLocked(gap damage.Range) {
@@ -73,46 +66,38 @@ func (l *Log) suspectedEndsLocked() []damage.Range {
 	return ends.gaps
 }
 
-// finishSuspectedEndsLocked ends the opening of a log, and suspects the gaps that an earlier process has saved.
-func (l *Log) finishSuspectedEndsLocked() {
-	ends := &l.damage.ends
-	if len(ends.gaps)+len(ends.saved) == 0 {
-		return
-	}
-	ends.backoff, ends.cleanerWaitsUntil = wait.NewBackoff(firstGapRetry, maxGapRetry), l.now().Add(maxCleanerWait)
-	l.suspectEndsAgainLocked()
-	l.opts.health.add(l) // The inspections also remove an outdated file.
-}
-
-func (l *Log) suspectEndsAgainLocked() {
-	l.damage.ends.retryAt = time.Time{}
+// restoreSuspectedEndsLocked suspects the gaps that an earlier process has saved.
+func (l *Log) restoreSuspectedEndsLocked() {
 	for _, gap := range l.suspectedEndsLocked() {
-		l.suspectLocked(l.segmentBeforeLocked(gap), gap)
+		if s := l.segmentBeforeLocked(gap); !listsGap(l.damage.ranges[s], gap) {
+			gap.Suspected = true
+			l.setDamageLocked(s, findings{ranges: append(slices.Clone(l.damage.ranges[s]), gap)})
+		}
+	}
+	if len(l.damage.ends.saved) > 0 {
+		l.opts.health.add(l) // The inspections remove an outdated file.
 	}
 }
 
-// retryEndLaterLocked is called for a range for which no replica has answered.
-func (l *Log) retryEndLaterLocked(r damage.Range) {
-	if ends := &l.damage.ends; ends.retryAt.IsZero() && listsGap(ends.gaps, r) {
-		ends.retryAt = l.now().Add(ends.backoff.Next())
+// awaitsAnswerLocked reports whether a range for which no replica has answered stays suspected.
+func (l *Log) awaitsAnswerLocked(r damage.Range, cause error) bool {
+	ends := &l.damage.ends
+	if !listsGap(ends.gaps, r) {
+		return false
 	}
+	if ends.giveUpAt.IsZero() {
+		ends.giveUpAt = l.now().Add(maxAnswerWait)
+	}
+	if !listsGap(ends.unanswered, r) {
+		l.warnUnconfirmedLocked(r, cause)
+		ends.unanswered = append(slices.Clip(ends.unanswered), r)
+	}
+	return l.now().Before(ends.giveUpAt)
 }
 
-func (l *Log) maybeRetryEndsLocked() {
-	if at := l.damage.ends.retryAt; !at.IsZero() && !l.now().Before(at) {
-		l.suspectEndsAgainLocked()
-	}
-}
-
-// suspectedEndErrLocked returns an error while the cleaner has to wait for an answer.
-func (l *Log) suspectedEndErrLocked() error {
-	gaps := l.suspectedEndsLocked()
-	if len(gaps) == 0 || l.now().After(l.damage.ends.cleanerWaitsUntil) {
-		return nil
-	}
-	gap := gaps[0]
-	gap.Suspected = true
-	return l.rangeErrLocked(gap)
+// isSkipped reports whether readers skip a range that is still suspected.
+func (e suspectedEnds) isSkipped(r damage.Range) bool {
+	return r.Suspected && listsGap(e.unanswered, r) && listsGap(e.gaps, r)
 }
 
 // readSuspectedEnds is called before the segments are loaded.

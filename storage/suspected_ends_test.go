@@ -8,7 +8,6 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
-	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
 
@@ -50,12 +49,9 @@ func TestGapThatRecoverySuspectsIsKeptUntilAReplicaAnswers(t *testing.T) {
 			r.inspectRequested()
 			r.open(r.mem.Kill())
 		},
-		"a repair without a source, and a pause": func(r *testReplica) {
+		"a repair without a source": func(r *testReplica) {
 			check(r.t, r.repair())
-			r.inspectRequested()
-			expectEqual(r.t, "the number of ranges at which readers stop", len(r.Damage()), 0)
-			r.advanceClock(firstGapRetry)
-			r.inspectRequested()
+			expectEqual(r.t, "the number of readable records", len(values(r.t, r.Log, 0)), replicaEnd-3)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -92,17 +88,21 @@ func TestHarmlessGapIsForgotten(t *testing.T) {
 	}
 }
 
-func TestCleanerWaitsForALimitedTimeWhileNoReplicaAnswers(t *testing.T) {
+func TestReplicasWithTheSameGapAnswerEachOther(t *testing.T) {
+	a, b := suspectingReplica(t), suspectingReplica(t)
+	check(t, errors.Join(a.repair(b), b.repair(a), a.repair(b)))
+	expectEqual(t, "the number of suspected ranges", len(a.Damage())+len(b.Damage()), 0)
+}
+
+func TestGapIsGivenUpIfNoReplicaAnswersForLong(t *testing.T) {
 	r := suspectingReplica(t)
 	check(t, r.repair())
-	cfg := r.Config()
-	cfg.Compaction.Enabled = true
-	r.SetConfig(cfg)
-	pass := &cleaning{log: r.Log, truncations: r.compaction.truncations}
-
-	_, err := pass.find(10)
-	expectError(t, "a pass before the limit", err, protocol.ErrKafkaStorageError)
-	r.advanceClock(maxCleanerWait + time.Second)
-	_, err = pass.find(10)
-	check(t, err)
+	r.advanceClock(maxAnswerWait / 2)
+	check(t, r.repair())
+	expectEqual(t, "the number of suspected ranges before the limit", len(r.Damage()), 1)
+	r.advanceClock(maxAnswerWait / 2)
+	check(t, r.repair())
+	expectEqual(t, "the number of suspected ranges after the limit", len(r.Damage()), 0)
+	r.inspectRequested()
+	r.expectFile(sidefile.SuspectedGaps, false)
 }

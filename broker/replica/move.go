@@ -108,6 +108,9 @@ func (p *Partition) copyMore(buf []byte) (copyResult, []byte, error) {
 		at.bytes, buf, err = mv.verifyMore(log, buf)
 		return at, buf, err
 	}
+	if err := checkSuspectedGaps(log, mv.future.LEO()); err != nil {
+		return at, buf, err
+	}
 	end := log.LEO()
 	records, buf, err := readBatches(log, mv.future.LEO(), buf)
 	if err != nil {
@@ -123,6 +126,21 @@ func (p *Partition) copyMore(buf []byte) (copyResult, []byte, error) {
 	}
 	at.bytes, at.caughtUp = len(records), len(records) == 0 || mv.future.LEO() >= end
 	return at, buf, nil
+}
+
+// checkSuspectedGaps returns an error while a gap above an offset awaits a repair. Readers may skip such a gap, but in
+// a copy it would pass for compaction.
+func checkSuspectedGaps(log partitionLog, from int64) error {
+	disk := log.local()
+	if disk == nil {
+		return nil
+	}
+	for _, r := range disk.Damage() {
+		if r.Suspected && r.To > from {
+			return fmt.Errorf("offsets %d to %d await the answer of another replica: %w", r.From, r.To-1, protocol.ErrKafkaStorageError)
+		}
+	}
+	return nil
 }
 
 // alignFuture truncates the future replica where it is damaged or diverges from the log, and advances its log

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"syscall"
 	"testing"
 	"time"
@@ -117,4 +118,18 @@ func TestMoveOfAReplicaThatHasGoneReplacesNothing(t *testing.T) {
 			t.Errorf("in the role %v, %d bytes are copied: %v", role, copied, err)
 		}
 	}
+}
+
+func TestMoveWaitsForTheRepairOfASuspectedGapThatItHasYetToCopy(t *testing.T) {
+	w := startMove(t)
+	log := w.p.log.local()
+	log.SetOnlyReplica(false)
+	log.SkipTo(8)
+	w.check(log.TruncateTo(7)) // The log cannot tell why it lacks offset 6.
+	w.append(3)
+	wantEqual(t, "the damage", fmt.Sprint(log.Damage()), "[{6 7 true}]")
+
+	w.wantStep(true, moveRetry, 1)
+	future, _ := w.store.Future(movingTP)
+	wantEqual(t, "the end of the future replica", future.LEO(), 0)
 }
