@@ -23,8 +23,9 @@ func (m *member) stepClassic() {
 	case !ok:
 	case resp.ErrorCode != 0:
 		m.refused("Heartbeat", resp.ErrorCode)
-	case m.w.load.stopped && m.team.unowned() != "" && m.w.rng.IntN(30) == 0:
-		m.synced, m.partitions = false, nil // as a leader does that sees new partitions
+	case m.w.load.stopped && (m.team.unowned() != "" || !m.leased()) && m.w.rng.IntN(30) == 0:
+		// A leader rejoins when it sees new partitions. Only a join renews a lease that has run out.
+		m.synced, m.partitions = false, nil
 	case m.leased(): // a loading coordinator accepts any heartbeat, as in Kafka, even of a removed member
 		m.lease = sent.Add(memberTimeout)
 		m.team.checkOwner(m)
