@@ -226,5 +226,10 @@ func areRelated(old, img *metadata.Image) bool {
 			return true
 		}
 	}
+	for c := range old.Controllers() {
+		if same, ok := img.Controller(c.ID); ok && same.IncarnationID == c.IncarnationID {
+			return true
+		}
+	}
 	return false
 }
