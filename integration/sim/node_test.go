@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -99,6 +100,8 @@ type life struct {
 	faultyDir   string
 	injected    injectedErrors
 	isExiting   atomic.Bool
+	// needsReset is set before isExiting if the operator must reset the node's metadata log.
+	needsReset bool
 	// isStopping is set once a controlled shutdown has been requested.
 	isStopping bool
 
@@ -278,9 +281,30 @@ func (l *life) taskEnded(name string, err error) {
 		w.tracef("node %d exits: %s: %v", l.n.id, name, err)
 		l.isExiting.Store(true)
 		w.ring()
+	case l.hasOutlivedItsMetadata(err):
+		w.tracef("node %d exits, and its metadata log is reset: %v", l.n.id, err)
+		l.needsReset = true
+		l.isExiting.Store(true)
+		w.ring()
 	default:
 		w.failf("node %d: %s ended: %v", l.n.id, name, err)
 	}
+}
+
+// hasOutlivedItsMetadata reports whether a broker has refused a snapshot because all topics that it knew have been
+// deleted. It cannot tell that from a quorum that was founded anew. The simulated controllers do not register, so
+// they give it no evidence either.
+func (l *life) hasOutlivedItsMetadata(err error) bool {
+	if err == nil || l.n.controller || !strings.Contains(err.Error(), "shares no topic") {
+		return false
+	}
+	newest := l.n.w.check.newestImage()
+	for t := range l.host.Metadata.Replayer.Image().Topics() {
+		if _, ok := newest.TopicByID(t.ID); ok {
+			return false
+		}
+	}
+	return true
 }
 
 // collectExits ends the processes that exit by themselves. A supervisor starts them again.
@@ -288,6 +312,9 @@ func (w *world) collectExits() {
 	for _, n := range w.nodes {
 		if l := n.running(); l != nil && l.isExiting.Load() {
 			n.kill(nil)
+			if l.needsReset {
+				n.must(errors.Join(n.fs.RemoveAll(metadataDir), n.fs.Mkdir(metadataDir), n.fs.SyncDir(root)))
+			}
 			w.restart(n)
 		}
 	}
