@@ -41,6 +41,16 @@ func (c *checks) mayBeDeletedBelow(topic *metadata.Topic, p *metadata.Partition)
 	return c.askedToDelete[k]
 }
 
+// isReleasedByLeader reports whether the leader's log begins at or above an offset, in a topic whose tiering the load may
+// have turned off.
+func (c *checks) isReleasedByLeader(topic *metadata.Topic, p *metadata.Partition, offset int64) bool {
+	if !c.w.mix.tiered || safe(topic.Name) || p.Leader == protocol.NoNode {
+		return false
+	}
+	leader := c.log(p.Leader, topic, p.ID)
+	return leader != nil && offset <= leader.LogStartOffset()
+}
+
 // inEpochs looks at the leader epochs of what was appended to a log since the last look:
 // they do not go back, and the log knows of each where it is.
 func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log, highWatermark int64) {
@@ -87,7 +97,8 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 			at.to, at.epoch = b.NextOffset(), epoch
 		}
 		// A leader's first epoch begins at its log start offset. A diverged follower truncates there, even inside a batch.
-		if err == nil && at.to == from && (!safe(topic.Name) || trimmed(topic.Name)) && leo <= c.mayBeDeletedBelow(topic, p) {
+		endsInGap := err == nil && at.to == from && (!safe(topic.Name) || trimmed(topic.Name))
+		if endsInGap && (leo <= c.mayBeDeletedBelow(topic, p) || c.isReleasedByLeader(topic, p, leo)) {
 			break
 		}
 		if c.isGapUndecided(l, topic, p, err) {
