@@ -40,6 +40,12 @@ func (n *node) remember(l *life, lostPower bool) {
 		isTruncating := isInterrupted && isAnyLogBeingTruncated()
 		for tp, log := range l.store.Logs() {
 			at := end{log.TopicID(), log.LEO(), log.FlushedTo()}
+			// A gap that a truncation has left at the end has no records, and only a later append makes it last.
+			if ranges := log.Damage(); len(ranges) > 0 {
+				if last := ranges[len(ranges)-1]; last.Suspected && last.To == at.offset {
+					at.offset, at.synced = last.From, min(at.synced, last.From)
+				}
+			}
 			// A log that restarts at a later offset shows that offset before its directory is synced. It has no record to keep.
 			mayBeRestarting := lostPower && isInterrupted && at.offset == log.LocalLogStartOffset()
 			// After a failed operation or amid a truncation, the files of a log need not be what it believes.
