@@ -102,6 +102,14 @@ def consume(address, topic, partitions, group, how):
             tell("read", message.partition(), message.offset(), message.value().decode())
         elif error.code() in (KafkaError._AUTO_OFFSET_RESET, KafkaError.OFFSET_OUT_OF_RANGE) or error.fatal():
             tell("failed", message.partition() if message.partition() is not None else -1, -1, "", str(error))
+        else:
+            print(error, file=sys.stderr)
+            if "Failed to fetch committed offsets" in error.str():
+                # librdkafka never asks again, and leaves the partitions idle. See docs/develop/client-faults.md.
+                assigned = consumer.assignment()
+                for p in assigned:
+                    tell("moved", p.partition)
+                consumer.assign(assigned)
     consumer.close()
 
 
