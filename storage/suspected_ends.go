@@ -82,7 +82,9 @@ func (l *Log) restoreSuspectedEndsLocked() {
 // awaitsAnswerLocked reports whether a range for which no replica has answered stays suspected.
 func (l *Log) awaitsAnswerLocked(r damage.Range, cause error) bool {
 	ends := &l.damage.ends
-	if !listsGap(ends.gaps, r) {
+	// A log grows while its cleaner waits, and retention by size would then delete current keys.
+	cleanerCannotWait := l.cfg.Compaction.Enabled && l.cfg.RetentionBytes >= 0
+	if cleanerCannotWait || !listsGap(ends.gaps, r) {
 		return false
 	}
 	if ends.giveUpAt.IsZero() {

@@ -106,3 +106,12 @@ func TestGapIsGivenUpIfNoReplicaAnswersForLong(t *testing.T) {
 	r.inspectRequested()
 	r.expectFile(sidefile.SuspectedGaps, false)
 }
+
+func TestCleanerDoesNotWaitForAnAnswerIfRetentionLimitsTheSize(t *testing.T) {
+	r := suspectingReplica(t)
+	cfg := r.Config()
+	cfg.Compaction.Enabled, cfg.RetentionBytes = true, 1<<20
+	r.SetConfig(cfg)
+	check(t, r.repair())
+	expectEqual(t, "the number of ranges that stop the cleaner", len(r.Damage()), 0)
+}
