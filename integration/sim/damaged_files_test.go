@@ -70,6 +70,10 @@ func (r *diskErrorRun) damageDerivedFiles(n *node, t target) {
 		if len(data) == 0 || r.rng.IntN(2) == 0 {
 			r.tracef("%s is removed on node %d", path, n.id)
 			n.must(n.fs.Remove(path))
+			// Above the recovery point, a gap after a segment without indexes looks like the hole of a power loss.
+			if n.damaged[t.name()] && strings.HasSuffix(path, "index") && n.precedesGap(dir, path) {
+				delete(n.ends, t.name())
+			}
 		} else {
 			at := r.rng.IntN(len(data))
 			r.tracef("byte %d of %s changes on node %d", at, path, n.id)
@@ -78,6 +82,17 @@ func (r *diskErrorRun) damageDerivedFiles(n *node, t target) {
 		r.check.damagedFiles++
 	}
 	n.must(n.fs.SyncDir(dir))
+}
+
+// precedesGap reports whether the segment of an index file ends below the next batch of its log.
+func (n *node) precedesGap(dir, index string) bool {
+	segment, all := strings.TrimSuffix(index, filepath.Ext(index))+".log", n.intactBatchesIn(dir)
+	for i := 1; i < len(all); i++ {
+		if before := all[i-1]; before.path == segment && all[i].path != segment {
+			return before.NextOffset() < all[i].BaseOffset()
+		}
+	}
+	return false
 }
 
 // damageRecords changes a byte of a batch, or removes a closed segment. It takes only committed records, of which
