@@ -181,6 +181,9 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	case c.permit != c.usedPermit:
 		d.end, d.due = d.firstDirty, true
 	}
+	if l.postponesCleaningLocked(d.due) {
+		d.due = false
+	}
 	return d, err
 }
 

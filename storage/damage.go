@@ -29,7 +29,7 @@ type damageState struct {
 	ends   suspectedEnds
 	// requested are the base offsets of the segments to inspect, inspected those that were.
 	requested, inspected map[int64]bool
-	// transactional is set if a damaged segment has transactions.
+	// transactional is set if a damaged range may hide a transaction marker.
 	transactional bool
 	// hasLostAborts stands in for sidefile.LostAborts, which a full volume may refuse.
 	hasLostAborts bool
@@ -128,10 +128,7 @@ func (l *Log) CheckTransactions() error {
 	if !l.damage.transactional {
 		return nil
 	}
-	if ranges := slices.DeleteFunc(l.damageLocked(), l.damage.ends.isSkipped); len(ranges) > 0 {
-		return l.rangeErrLocked(ranges[0])
-	}
-	return nil
+	return l.damageErrLocked()
 }
 
 func (l *Log) rangeErrLocked(r damage.Range) error {
@@ -208,7 +205,7 @@ func (l *Log) readRanges(file sidefile.File, entries []vfs.Entry) (ranges []dama
 		return nil, err
 	}
 	if err := json.Unmarshal(data, &ranges); err != nil {
-		l.log.Warn().Err(err).Str("path", file.Path(l.path)).Msg("removing an unreadable list of damage; the scrub will find the damage again")
+		l.log.Warn().Err(err).Str("path", file.Path(l.path)).Msg("removing an unreadable list of damage; the scrub finds the damage again, unless it looks like compaction")
 		return nil, file.RemoveUnsynced(l.fs, l.path)
 	}
 	return ranges, nil
@@ -235,19 +232,28 @@ func (l *Log) confirmedDamageLocked(below int64) (ranges []damage.Range) {
 
 // writeDamage replaces sidefile.Damage, if it differs. The caller holds syncing.
 func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
+	err := l.writeRanges(sidefile.Damage, &l.damage.saved, ranges)
+	if isFull(err) && truncates && len(ranges) > 0 {
+		// After a truncation, no list is better than the old one.
+		return l.writeRanges(sidefile.Damage, &l.damage.saved, nil)
+	}
+	return err
+}
+
+// writeRanges durably replaces or removes a list, unless saved shows that the file has these ranges already.
+// The caller holds syncing.
+func (l *Log) writeRanges(file sidefile.File, saved *[]damage.Range, ranges []damage.Range) error {
 	l.mu.Lock()
-	err, same := l.usableLocked(), slices.Equal(ranges, l.damage.saved)
+	err, same := l.usableLocked(), slices.Equal(ranges, *saved)
 	l.mu.Unlock()
 	if err != nil || same {
 		return err
 	}
 	if len(ranges) > 0 {
 		data, _ := json.Marshal(ranges) // numbers and strings always encode
-		err = sidefile.Damage.ReplaceUnsynced(l.fs, l.path, data)
-	}
-	if len(ranges) == 0 || (isFull(err) && truncates) {
-		// After a truncation, no list is better than the old one.
-		ranges, err = nil, sidefile.Damage.RemoveUnsynced(l.fs, l.path)
+		err = file.ReplaceUnsynced(l.fs, l.path, data)
+	} else {
+		err = file.RemoveUnsynced(l.fs, l.path)
 	}
 	if err == nil {
 		err = l.fs.SyncDir(l.path)
@@ -257,7 +263,7 @@ func (l *Log) writeDamage(ranges []damage.Range, truncates bool) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.damage.saved = ranges
+	*saved = ranges
 	return nil
 }
 

@@ -350,7 +350,7 @@ func (l *Log) checkSegmentsLocked(point resumption) (rebuiltFrom, error) {
 			}
 		}
 		if endsEarly && mayBeCompacted {
-			l.rememberSuspectedEndLocked(l.suspectEndLocked(s, l.segments[i+1].Base))
+			l.rememberSuspectedEndLocked(s, suspectedGap(s, l.segments[i+1].Base))
 		} else if endsEarly {
 			bad = &segment.Damage{Path: l.file(s.Base, segment.LogSuffix), Position: s.Size, Reason: fmt.Sprintf(
 				"it ends at offset %d, but the next segment begins at %d", s.Next, l.segments[i+1].Base)}

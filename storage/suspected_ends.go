@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -15,7 +14,7 @@ import (
 // of a compacted log would take the gap for harmless. So the log remembers such gaps, also across restarts,
 // until another replica has answered for them.
 
-// maxAnswerWait limits how long absent replicas keep a log from being compacted or moved.
+// maxAnswerWait limits how long absent replicas hold up compaction, directory moves and read_committed fetches.
 const maxAnswerWait = time.Hour
 
 // suspectedEnds is guarded by Log.mu. Its slices are never modified in place.
@@ -26,20 +25,25 @@ type suspectedEnds struct {
 	// Otherwise replicas with the same gap could never answer each other.
 	unanswered []damage.Range
 	giveUpAt   time.Time
+	// isCleaningPostponed is set from the first pass that a gap holds up until the cleaner has caught up.
+	isCleaningPostponed bool
 }
 
-// suspectEndLocked leaves it to a repair to tell why a segment ends below the next one's base
-// offset. Kafka's cleaner leaves such gaps, and without indexes and a recovery point they look
-// like writes that a power loss has taken.
-func (l *Log) suspectEndLocked(s *segment.Segment, next int64) damage.Range {
-	gap := damage.Range{From: s.Next, To: next, Start: s.Size, End: s.Size, Reason: "batches are missing", Suspected: true}
+// suspectedGap describes a segment that ends below the next one's base offset. Kafka's cleaner leaves such gaps, and
+// without indexes and a recovery point they look like writes that a power loss has taken.
+func suspectedGap(s *segment.Segment, next int64) damage.Range {
+	return damage.Range{From: s.Next, To: next, Start: s.Size, End: s.Size, Reason: "batches are missing", Suspected: true}
+}
+
+// suspectEndLocked leaves it to a repair to tell why a segment is followed by a gap.
+func (l *Log) suspectEndLocked(s *segment.Segment, gap damage.Range) {
 	l.setDamageLocked(s, findings{ranges: append(slices.Clone(l.damage.ranges[s]), gap)})
-	return gap
 }
 
-func (l *Log) rememberSuspectedEndLocked(gap damage.Range) {
+// rememberSuspectedEndLocked is suspectEndLocked for a gap that no later scan would suspect.
+func (l *Log) rememberSuspectedEndLocked(s *segment.Segment, gap damage.Range) {
+	l.suspectEndLocked(s, gap)
 	l.forgetSuspectedEndLocked(gap)
-	gap.Suspected = false // as it is read from the file
 	l.damage.ends.gaps = append(l.damage.ends.gaps, gap)
 }
 
@@ -57,22 +61,23 @@ func (l *Log) segmentBeforeLocked(gap damage.Range) *segment.Segment {
 	return l.segments[i]
 }
 
-// suspectedEndsLocked returns the gaps that still need an answer. It forgets those whose segments have changed.
-func (l *Log) suspectedEndsLocked() []damage.Range {
+// pruneSuspectedEndsLocked forgets the gaps whose segments have changed, or for which no replica could answer.
+func (l *Log) pruneSuspectedEndsLocked() {
 	ends := &l.damage.ends
 	ends.gaps = slices.DeleteFunc(slices.Clone(ends.gaps), func(gap damage.Range) bool {
 		return l.damage.onlyReplica || l.segmentBeforeLocked(gap) == nil
 	})
-	return ends.gaps
 }
 
-// restoreSuspectedEndsLocked suspects the gaps that an earlier process has saved.
+// restoreSuspectedEndsLocked suspects the gaps that an earlier process has saved. The producer state must be loaded.
 func (l *Log) restoreSuspectedEndsLocked() {
-	for _, gap := range l.suspectedEndsLocked() {
+	l.pruneSuspectedEndsLocked()
+	for _, gap := range l.damage.ends.gaps {
 		if s := l.segmentBeforeLocked(gap); !listsGap(l.damage.ranges[s], gap) {
-			gap.Suspected = true
-			l.setDamageLocked(s, findings{ranges: append(slices.Clone(l.damage.ranges[s]), gap)})
+			l.suspectEndLocked(s, gap)
 		}
+		// The start has not read all segments in which a transaction may have begun.
+		l.damage.transactional = l.damage.transactional || l.producers.HasTransactions()
 	}
 	if len(l.damage.ends.saved) > 0 {
 		l.opts.health.add(l) // The inspections remove an outdated file.
@@ -82,19 +87,30 @@ func (l *Log) restoreSuspectedEndsLocked() {
 // awaitsAnswerLocked reports whether a range for which no replica has answered stays suspected.
 func (l *Log) awaitsAnswerLocked(r damage.Range, cause error) bool {
 	ends := &l.damage.ends
-	// A log grows while its cleaner waits, and retention by size would then delete current keys.
-	cleanerCannotWait := l.cfg.Compaction.Enabled && l.cfg.RetentionBytes >= 0
-	if cleanerCannotWait || !listsGap(ends.gaps, r) {
+	if !listsGap(ends.gaps, r) {
 		return false
 	}
 	if ends.giveUpAt.IsZero() {
 		ends.giveUpAt = l.now().Add(maxAnswerWait)
 	}
 	if !listsGap(ends.unanswered, r) {
-		l.warnUnconfirmedLocked(r, cause)
+		l.log.Warn().Err(cause).Str("path", l.path).Int64("from", r.From).Int64("to", r.To).Str("reason", r.Reason).
+			Msg("log may be damaged; compaction, directory moves and reads of transactions wait for up to an hour, " +
+				"until another replica is started or the partition is reassigned to this broker alone")
 		ends.unanswered = append(slices.Clip(ends.unanswered), r)
 	}
 	return l.now().Before(ends.giveUpAt)
+}
+
+// postponesCleaningLocked reports whether a pass that is due must wait for a gap's answer. The missing
+// batches could have values that a later tombstone deletes, or the marker of an aborted transaction.
+func (l *Log) postponesCleaningLocked(isDue bool) bool {
+	ends := &l.damage.ends
+	mustWait := isDue && len(ends.gaps) > 0 && slices.ContainsFunc(l.damageLocked(), func(r damage.Range) bool {
+		return r.Suspected && listsGap(ends.gaps, r)
+	})
+	ends.isCleaningPostponed = mustWait || (isDue && ends.isCleaningPostponed)
+	return mustWait
 }
 
 // isSkipped reports whether readers skip a range that is still suspected.
@@ -106,6 +122,9 @@ func (e suspectedEnds) isSkipped(r damage.Range) bool {
 func (l *Log) readSuspectedEnds(entries []vfs.Entry) (err error) {
 	ends := &l.damage.ends
 	ends.saved, err = l.readRanges(sidefile.SuspectedGaps, entries)
+	for i := range ends.saved {
+		ends.saved[i].Suspected = true // The file does not store that field.
+	}
 	ends.gaps = ends.saved
 	return err
 }
@@ -115,26 +134,14 @@ func (l *Log) saveSuspectedEnds() error {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
 	l.mu.Lock()
-	gaps, saved, err := l.suspectedEndsLocked(), l.damage.ends.saved, l.usableLocked()
+	l.pruneSuspectedEndsLocked()
+	gaps, saved := l.damage.ends.gaps, l.damage.ends.saved
 	l.mu.Unlock()
-	switch {
-	case slices.Equal(gaps, saved):
+	if len(gaps)+len(saved) == 0 {
 		return nil
-	case err != nil:
+	}
+	if err := l.writeRanges(sidefile.SuspectedGaps, &l.damage.ends.saved, gaps); !isFull(err) {
 		return err
-	case len(gaps) == 0:
-		err = sidefile.SuspectedGaps.Remove(l.fs, l.path)
-	default:
-		data, _ := json.Marshal(gaps) // numbers and strings always encode
-		err = sidefile.SuspectedGaps.Replace(l.fs, l.path, data)
 	}
-	if isFull(err) {
-		return nil
-	} else if err != nil {
-		return l.writeFailed(err)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.damage.ends.saved = gaps
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
 
@@ -107,11 +108,90 @@ func TestGapIsGivenUpIfNoReplicaAnswersForLong(t *testing.T) {
 	r.expectFile(sidefile.SuspectedGaps, false)
 }
 
-func TestCleanerDoesNotWaitForAnAnswerIfRetentionLimitsTheSize(t *testing.T) {
+// gappedCompactedLog returns a compacted log whose recovery has found that the last batch of its first segment is missing.
+func gappedCompactedLog(t *testing.T, firstSegment func(*compactedLog)) *compactedLog {
+	c := newCompactedLog(t)
+	firstSegment(c)
+	batches, path := c.LEO(), c.file(0, segment.LogSuffix)
+	last, err := c.Read(batches-1, 1, batches, true)
+	check(t, err)
+	lostBytes := last.Size()
+	last.Release()
+	check(t, c.Roll())
+	c.put("next=1")
+	closeStore(t, c.store, 1)
+	file, err := c.mem.OpenWrite(path)
+	check(t, err)
+	check(t, errors.Join(file.Truncate(int64(len(readFile(t, c.mem, path))-lostBytes)), file.Close()))
+	check(t, segment.RemoveIndexFiles(c.mem, c.Path(), 0))
+	check(t, errors.Join(c.mem.Remove("/a/"+cleanShutdownFile), c.mem.Remove("/a/"+checkpoint.RecoveryPointFile)))
+	c = c.restartedOn(c.mem)
+	c.askInVain()
+	expectEqual(t, "the number of suspected ranges", len(c.Damage()), 1)
+	return c
+}
+
+func (c *compactedLog) askInVain() {
+	_, err := c.store.Repair(c.t.Context(), c.Log, nil)
+	check(c.t, err)
+}
+
+func TestRetentionBySizeWaitsForACleanerThatAGapHasHeldUp(t *testing.T) {
+	c := gappedCompactedLog(t, func(c *compactedLog) {
+		c.put("old=1")
+		c.put("lost=1")
+	})
+	c.configure(func(cfg *LogConfig) { cfg.RetentionBytes = 2048 })
+	for range 100 {
+		c.put("busy=1")
+	}
+	expectStart := func(when string, want int64) {
+		t.Helper()
+		_, err := c.Retain(c.LEO())
+		check(t, err)
+		expectEqual(t, "the log start offset "+when, c.LogStartOffset(), want)
+	}
+	isDue := func() bool {
+		d, err := c.dirtiness(c.LEO())
+		check(t, err)
+		return d.due
+	}
+	expectEqual(t, "whether a pass is due during the wait", isDue(), false)
+	expectStart("during the wait", 0)
+
+	c.SetOnlyReplica(true)
+	expectEqual(t, "whether a pass is due after the wait", isDue(), true)
+	expectStart("before the pass", 0)
+	c.cleanDue()
+	expectStart("after the pass", 0)
+
+	for range 100 {
+		c.put("busy=1")
+	}
+	if _, err := c.Retain(c.LEO()); err != nil || c.LogStartOffset() == 0 {
+		t.Errorf("retention by size has not resumed: %v", err)
+	}
+}
+
+func TestCommittedReadsWaitWhileAGapMayHideAMarker(t *testing.T) {
+	c := gappedCompactedLog(t, func(c *compactedLog) {
+		c.putInTxn(1, "aborted=1")
+		c.endTxn(1, true)
+	})
+	for _, when := range []string{"after the recovery", "after a restart"} {
+		if err := c.CheckTransactions(); !errors.Is(err, protocol.ErrKafkaStorageError) {
+			t.Errorf("%s, the check returns %v, want a retriable error", when, err)
+		}
+		c = c.restartedCleanly()
+		c.askInVain()
+	}
+	c.clock = c.clock.Add(maxAnswerWait)
+	c.askInVain()
+	check(t, c.CheckTransactions())
+}
+
+func TestCommittedReadsSkipAGapInALogWithoutTransactions(t *testing.T) {
 	r := suspectingReplica(t)
-	cfg := r.Config()
-	cfg.Compaction.Enabled, cfg.RetentionBytes = true, 1<<20
-	r.SetConfig(cfg)
 	check(t, r.repair())
-	expectEqual(t, "the number of ranges that stop the cleaner", len(r.Damage()), 0)
+	check(t, r.CheckTransactions())
 }

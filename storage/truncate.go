@@ -274,7 +274,7 @@ func (l *Log) cutSegmentLocked(s *segment.Segment, offset int64) error {
 	// The segment may have lost its end or its successor. After the next append, nothing would look for that gap.
 	mayBeCompacted := l.cfg.Compaction.Enabled || s.Next < l.compaction.firstDirty
 	if s.Size == old && s.Next < offset && offset > l.localStartLocked() && !mayBeCompacted {
-		l.suspectEndLocked(s, offset)
+		l.suspectEndLocked(s, suspectedGap(s, offset))
 		s.Next = offset // The next segment begins after the gap.
 	}
 	s.Resumed = min(s.Resumed, s.Size)

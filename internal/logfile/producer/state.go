@@ -180,6 +180,16 @@ func NewState() *State {
 	return &State{ByID: map[int64]*Entry{}}
 }
 
+// HasTransactions reports whether any known producer has begun or ended a transaction.
+func (s *State) HasTransactions() bool {
+	for _, p := range s.ByID {
+		if p.TxnFirstOffset != NoTxn || p.CoordinatorEpoch >= 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // Begin starts an append, and discards what a failed one has left pending.
 func (s *State) Begin() {
 	s.Pending, s.ending = s.Pending[:0], s.ending[:0]
