@@ -8,7 +8,8 @@
 //     lead (withdraw.go).
 //  2. A damaged replica fetches the damaged offsets from the other replicas, with a backoff after
 //     each attempt (service.go, source.go).
-//  3. A replica that has recovered, or that the partition needs, becomes electable again.
+//  3. A replica that has recovered, or that the partition needs, becomes electable again. A coordinator's
+//     replica first gives up the leadership that it had during the repair (coordinators.go).
 //
 // A replica withdraws by reporting its directory as lost (KIP-858). Any controller, Kafka's too, then
 // moves the leadership and does not elect it, and the metadata remembers that across restarts. The

@@ -77,6 +77,7 @@ type Service struct {
 	running             atomic.Int32
 	// claimed has a key for each *storage.Log that a round or Discard is repairing.
 	claimed sync.Map
+	leaders repairedLeaders
 
 	// Only Run's goroutine uses these.
 	spacePolled time.Time
@@ -95,7 +96,10 @@ type attempt struct {
 
 // New returns a service that does nothing until Run is called.
 func New(cfg Config, log zerolog.Logger) *Service {
-	return &Service{cfg: cfg, log: log, attempts: map[*storage.Log]*attempt{}}
+	return &Service{
+		cfg: cfg, log: log, attempts: map[*storage.Log]*attempt{},
+		leaders: repairedLeaders{epochs: map[protocol.TopicPartition]protocol.LeaderEpoch{}},
+	}
 }
 
 // Stats returns how many replicas are withdrawn from elections, and how many damaged ranges have
@@ -138,6 +142,10 @@ func (s *Service) round(ctx context.Context) {
 	assessed := make([]assessment, len(replicas))
 	for i, r := range replicas {
 		assessed[i] = assessment{r, conditionOf(img, r, s.cfg.Node)}
+		if img.Level().HasDirectories() && s.leaders.isOutdated(r) {
+			assessed[i].damaged = true
+			s.Recheck() // Another replica may have yet to join the ISR.
+		}
 	}
 	if img.Level().HasDirectories() {
 		s.updateWithdrawals(ctx, img, assessed)
@@ -182,6 +190,9 @@ func (s *Service) maybeRepair(ctx context.Context, img *metadata.Image, r assess
 		defer s.claimed.Delete(r.Log)
 		repaired, err := s.cfg.Logs.Repair(ctx, r.Log, sources)
 		s.repaired.Add(int64(repaired))
+		if repaired > 0 {
+			s.noteRepair(r.TopicPartition)
+		}
 		a.retryAt = time.Now().Add(a.backoff.Next())
 		switch {
 		case err == nil, ctx.Err() != nil:

@@ -46,6 +46,7 @@ type broker struct {
 	batches [][]byte
 
 	// These describe the cluster.
+	partition     protocol.TopicPartition
 	assignment    metadata.Partition
 	highWatermark int64
 	moving        bool
@@ -59,7 +60,7 @@ type broker struct {
 
 func runBroker(t *testing.T, test func(*broker)) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &broker{t: t, mem: vfs.NewMem(), highWatermark: logEnd, assignment: metadata.Partition{
+		b := &broker{t: t, mem: vfs.NewMem(), partition: testPartition, highWatermark: logEnd, assignment: metadata.Partition{
 			Leader: 1, Replicas: brokers{1, 2}, ISR: brokers{1, 2}, Directories: []protocol.UUID{dirID, {8}},
 		}}
 		b.openLog()
@@ -126,7 +127,7 @@ func (b *broker) replicas() (*metadata.Image, []Replica) {
 		&record.RegisterBroker{BrokerID: 2, Fenced: b.peerFenced},
 	)
 	return delta.Apply(3, 1, 0), []Replica{{
-		TopicPartition: testPartition, TopicID: topicID, Log: b.disk, Assignment: new(b.assignment), Moving: b.moving,
+		TopicPartition: b.partition, TopicID: topicID, Log: b.disk, Assignment: new(b.assignment), Moving: b.moving,
 		HasBacklog:    b.hasBacklog,
 		HighWatermark: func() int64 { return b.highWatermark },
 	}}
