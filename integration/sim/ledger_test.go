@@ -94,11 +94,12 @@ func (l *ledger) add(t *transaction, partition int32) *write {
 }
 
 // mayBeLost reports whether a partition may abort its part of a committed transaction. Injected errors can make all of
-// its replicas suspect, or those of the coordinator. After the unclean election, nobody can tell an open transaction of
-// the old protocol from another one of the same epoch (docs/reference/transactions.md).
+// its replicas suspect, or those of the coordinator, and the load can unregister their brokers. After the unclean election,
+// nobody can tell an open transaction of the old protocol from another one of the same epoch (docs/reference/transactions.md).
 func (l *ledger) mayBeLost(img *metadata.Image, t *transaction, part *partOfTransaction) bool {
 	hasFailedDisk := slices.ContainsFunc(l.w.nodes, func(n *node) bool { return n.lastFailedLife.Load() > 0 })
-	if !(l.w.mix.diskErrors || hasFailedDisk) || !t.sharesEpoch || part.isRead {
+	mayElectUncleanly := l.w.mix.diskErrors || hasFailedDisk || l.w.load.hasUnregistered
+	if !mayElectUncleanly || !t.sharesEpoch || part.isRead {
 		return false
 	}
 	return part.hasMetUncleanElection(img) || t.decision.hasMetUncleanElection(img)

@@ -20,6 +20,8 @@ type load struct {
 	stopped bool
 	topics  int
 	values  int
+	// hasUnregistered is set once the load has asked to unregister a broker.
+	hasUnregistered bool
 
 	producers map[key]*idempotent
 	consumers map[key]*consumer
@@ -452,6 +454,7 @@ func (l *load) unregister() {
 	n := l.anyBroker()
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = int32(n.id)
+	l.hasUnregistered = true
 	l.ask(l.anyBroker(), req, nil)
 	w.after(w.outage(), "", func() {
 		n.kill(nil)
