@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -70,9 +71,8 @@ func (r *diskErrorRun) damageDerivedFiles(n *node, t target) {
 		if len(data) == 0 || r.rng.IntN(2) == 0 {
 			r.tracef("%s is removed on node %d", path, n.id)
 			n.must(n.fs.Remove(path))
-			// Above the recovery point, a gap after a segment without indexes looks like the hole of a power loss.
-			if n.damaged[t.name()] && strings.HasSuffix(path, "index") && n.precedesGap(dir, path) {
-				delete(n.ends, t.name())
+			if n.damaged[t.name()] && strings.HasSuffix(path, "index") {
+				n.allowCutAfter(path, t.name())
 			}
 		} else {
 			at := r.rng.IntN(len(data))
@@ -84,15 +84,30 @@ func (r *diskErrorRun) damageDerivedFiles(n *node, t target) {
 	n.must(n.fs.SyncDir(dir))
 }
 
-// precedesGap reports whether the segment of an index file ends below the next batch of its log.
-func (n *node) precedesGap(dir, index string) bool {
-	segment, all := strings.TrimSuffix(index, filepath.Ext(index))+".log", n.intactBatchesIn(dir)
+// allowCutAfter lets recovery cut a log at a gap that follows the segment of a removed index. Above the recovery
+// point, such a gap looks like the hole of a power loss.
+func (n *node) allowCutAfter(index string, tp protocol.TopicPartition) {
+	dir, segment := filepath.Dir(index), strings.TrimSuffix(index, filepath.Ext(index))+".log"
+	all := n.intactBatchesIn(dir)
 	for i := 1; i < len(all); i++ {
-		if before := all[i-1]; before.path == segment && all[i].path != segment {
-			return before.NextOffset() < all[i].BaseOffset()
+		from, to := all[i-1].NextOffset(), all[i].BaseOffset()
+		isGapAfterSegment := all[i-1].path == segment && all[i].path != segment && from < to
+		if at, ok := n.ends[tp]; ok && isGapAfterSegment && to > n.recoveryPoint(filepath.Dir(dir), tp) {
+			n.ends[tp] = end{at.topic, min(at.offset, from), min(at.synced, from)}
 		}
 	}
-	return false
+}
+
+// recoveryPoint returns the offset that a log directory's checkpoint has for a partition, or 0.
+func (n *node) recoveryPoint(logDir string, tp protocol.TopicPartition) int64 {
+	data, _ := vfs.ReadFile(n.fs, filepath.Join(logDir, "recovery-point-offset-checkpoint")) // It may be missing.
+	for line := range strings.Lines(string(data)) {
+		if value, ok := strings.CutPrefix(line, fmt.Sprintf("%s %d ", tp.Topic, tp.Partition)); ok {
+			offset, _ := strconv.ParseInt(strings.TrimSpace(value), 10, 64) // A start also ignores a damaged checkpoint.
+			return offset
+		}
+	}
+	return 0
 }
 
 // damageRecords changes a byte of a batch, or removes a closed segment. It takes only committed records, of which

@@ -42,7 +42,7 @@ func (n *node) remember(l *life, lostPower bool) {
 			at := end{log.TopicID(), log.LEO(), log.FlushedTo()}
 			// A gap that a truncation has left at the end has no records, and only a later append makes it last.
 			if ranges := log.Damage(); len(ranges) > 0 {
-				if last := ranges[len(ranges)-1]; last.Suspected && last.To == at.offset {
+				if last := ranges[len(ranges)-1]; last.Suspected && last.To == at.offset && !n.hasBatchFrom(log.Path(), last.From) {
 					at.offset, at.synced = last.From, min(at.synced, last.From)
 				}
 			}
@@ -63,6 +63,11 @@ func (n *node) remember(l *life, lostPower bool) {
 			n.ends[tp] = end{at.topic, at.synced, at.synced}
 		}
 	}
+}
+
+// hasBatchFrom reports whether a replica's files have a batch that ends at or after an offset.
+func (n *node) hasBatchFrom(dir string, offset int64) bool {
+	return slices.ContainsFunc(n.intactBatchesIn(dir), func(b storedBatch) bool { return b.LastOffset() >= offset })
 }
 
 // hasCleanMarks reports whether every log directory records a clean shutdown in a broker epoch.
