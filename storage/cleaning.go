@@ -75,9 +75,6 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	}
 	state.firstDirty, state.earliestHorizon = result.FirstDirty, result.EarliestHorizon
 	state.unfinished, state.usedPermit = plan.End, plan.Permit
-	if result.FirstDirty >= plan.End {
-		l.damage.ends.isCleaningPostponed = false
-	}
 	state.notBefore = l.now().Add(extraPassPause * l.now().Sub(began))
 	return result, true, nil
 }

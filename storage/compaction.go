@@ -181,9 +181,7 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	case c.permit != c.usedPermit:
 		d.end, d.due = d.firstDirty, true
 	}
-	if l.postponesCleaningLocked(d.due) {
-		d.due = false
-	}
+	d.due = d.due && !l.postponesCleaningLocked()
 	return d, err
 }
 

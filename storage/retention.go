@@ -72,12 +72,7 @@ func (l *Log) retentionLocked(highWatermark int64) retention {
 	if l.start.follows && !mayDrop {
 		return retention{Ms: -1, Bytes: -1, HighWatermark: highWatermark}
 	}
-	keep := retention{NowMs: l.ageTime().UnixMilli(), Ms: l.retentionMsLocked(), Bytes: l.cfg.RetentionBytes, HighWatermark: highWatermark}
-	// The log has grown while its cleaner waited. Retention by size would delete current keys in place of outdated values.
-	if l.damage.ends.isCleaningPostponed && l.cfg.Compaction.Enabled && !l.shortOfSpace() {
-		keep.Bytes = -1
-	}
-	return keep
+	return retention{NowMs: l.ageTime().UnixMilli(), Ms: l.retentionMsLocked(), Bytes: l.cfg.RetentionBytes, HighWatermark: highWatermark}
 }
 
 // removeExpired is the second half of Retain.

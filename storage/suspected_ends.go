@@ -25,8 +25,6 @@ type suspectedEnds struct {
 	// Otherwise replicas with the same gap could never answer each other.
 	unanswered []damage.Range
 	giveUpAt   time.Time
-	// isCleaningPostponed is set from the first pass that a gap holds up until the cleaner has caught up.
-	isCleaningPostponed bool
 }
 
 // suspectedGap describes a segment that ends below the next one's base offset. Kafka's cleaner leaves such gaps, and
@@ -87,7 +85,10 @@ func (l *Log) restoreSuspectedEndsLocked() {
 // awaitsAnswerLocked reports whether a range for which no replica has answered stays suspected.
 func (l *Log) awaitsAnswerLocked(r damage.Range, cause error) bool {
 	ends := &l.damage.ends
-	if !listsGap(ends.gaps, r) {
+	// A log grows while its cleaner waits. Every replica copies that growth, and whichever leads next would apply
+	// retention by size and delete current keys.
+	cleanerCannotWait := l.cfg.Compaction.Enabled && l.cfg.RetentionBytes >= 0
+	if cleanerCannotWait || !listsGap(ends.gaps, r) {
 		return false
 	}
 	if ends.giveUpAt.IsZero() {
@@ -95,22 +96,18 @@ func (l *Log) awaitsAnswerLocked(r damage.Range, cause error) bool {
 	}
 	if !listsGap(ends.unanswered, r) {
 		l.log.Warn().Err(cause).Str("path", l.path).Int64("from", r.From).Int64("to", r.To).Str("reason", r.Reason).
-			Msg("log may be damaged; compaction, directory moves and reads of transactions wait for up to an hour, " +
-				"until another replica is started or the partition is reassigned to this broker alone")
+			Msg("log may be damaged; start the brokers of all other replicas, " +
+				"or compaction, directory moves and reads of transactions wait for an hour")
 		ends.unanswered = append(slices.Clip(ends.unanswered), r)
 	}
 	return l.now().Before(ends.giveUpAt)
 }
 
-// postponesCleaningLocked reports whether a pass that is due must wait for a gap's answer. The missing
-// batches could have values that a later tombstone deletes, or the marker of an aborted transaction.
-func (l *Log) postponesCleaningLocked(isDue bool) bool {
-	ends := &l.damage.ends
-	mustWait := isDue && len(ends.gaps) > 0 && slices.ContainsFunc(l.damageLocked(), func(r damage.Range) bool {
-		return r.Suspected && listsGap(ends.gaps, r)
-	})
-	ends.isCleaningPostponed = mustWait || (isDue && ends.isCleaningPostponed)
-	return mustWait
+// postponesCleaningLocked reports whether the cleaner must wait for a gap's answer. The missing batches
+// could have values that a later tombstone deletes, or the marker of an aborted transaction.
+func (l *Log) postponesCleaningLocked() bool {
+	gaps := l.damage.ends.gaps
+	return len(gaps) > 0 && slices.ContainsFunc(l.damageLocked(), func(r damage.Range) bool { return r.Suspected && listsGap(gaps, r) })
 }
 
 // isSkipped reports whether readers skip a range that is still suspected.

@@ -136,41 +136,15 @@ func (c *compactedLog) askInVain() {
 	check(c.t, err)
 }
 
-func TestRetentionBySizeWaitsForACleanerThatAGapHasHeldUp(t *testing.T) {
+func TestCleanerWaitsForAnAnswerUnlessRetentionLimitsTheSize(t *testing.T) {
 	c := gappedCompactedLog(t, func(c *compactedLog) {
 		c.put("old=1")
 		c.put("lost=1")
 	})
-	c.configure(func(cfg *LogConfig) { cfg.RetentionBytes = 2048 })
-	for range 100 {
-		c.put("busy=1")
-	}
-	expectStart := func(when string, want int64) {
-		t.Helper()
-		_, err := c.Retain(c.LEO())
-		check(t, err)
-		expectEqual(t, "the log start offset "+when, c.LogStartOffset(), want)
-	}
-	isDue := func() bool {
-		d, err := c.dirtiness(c.LEO())
-		check(t, err)
-		return d.due
-	}
-	expectEqual(t, "whether a pass is due during the wait", isDue(), false)
-	expectStart("during the wait", 0)
-
-	c.SetOnlyReplica(true)
-	expectEqual(t, "whether a pass is due after the wait", isDue(), true)
-	expectStart("before the pass", 0)
-	c.cleanDue()
-	expectStart("after the pass", 0)
-
-	for range 100 {
-		c.put("busy=1")
-	}
-	if _, err := c.Retain(c.LEO()); err != nil || c.LogStartOffset() == 0 {
-		t.Errorf("retention by size has not resumed: %v", err)
-	}
+	expectEqual(t, "the number of passes during the wait", c.cleanDue(), 0)
+	c.configure(func(cfg *LogConfig) { cfg.RetentionBytes = 1 << 20 })
+	c.askInVain()
+	expectEqual(t, "the number of passes with a limit", c.cleanDue(), 1)
 }
 
 func TestCommittedReadsWaitWhileAGapMayHideAMarker(t *testing.T) {

@@ -160,7 +160,7 @@ func (s *Service) report(ctx context.Context, dirs []Directory) {
 		}
 	}
 	if lost > 0 {
-		s.log.Warn().Int("partitions", lost).Msg("withdrawing replicas from leader elections: they are damaged or their disk is full")
+		s.log.Warn().Int("partitions", lost).Msg("withdrawing replicas from leader elections: they are damaged, a coordinator must load its repaired log, or their disk is full")
 	}
 	s.cfg.Assign(ctx, dirs)
 }
