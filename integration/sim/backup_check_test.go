@@ -33,6 +33,8 @@ type backups struct {
 	written map[point.ID]time.Time
 	// keepFromMs is the time from which all points must stay.
 	keepFromMs int64
+	// firstMs is the time of the latest point whose coordinator had found no earlier point.
+	firstMs int64
 	// lost is an object that a script has deleted.
 	lost point.Object
 	// saved is the point that tiers.source has.
@@ -129,6 +131,8 @@ func (b *backups) step() {
 			b.w.check.note(collectedPoints, 1)
 		case !exists:
 			b.failf(p, "it is deleted, but the points from %d on must stay", b.keepFromMs)
+		case id.TimeMs < min(b.keepFromMs, b.firstMs):
+			// A replaced coordinator has written it late. No later point knows of it, so its manifests go when it expires.
 		case id.TimeMs < oldest.ID.TimeMs:
 			oldest = p
 		}
@@ -156,6 +160,9 @@ func (b *backups) add(p *point.Point) {
 	b.noteIf(!p.ID.Atomic, partialPoints)
 	b.check(p)
 	b.points[p.ID], b.keepFromMs = p, max(b.keepFromMs, p.KeepFromMs)
+	if p.OldestMs == p.ID.TimeMs {
+		b.firstMs = max(b.firstMs, p.ID.TimeMs)
+	}
 	if p.ID.TimeMs > b.newest.ID.TimeMs {
 		b.newest = p
 	}
