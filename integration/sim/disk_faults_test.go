@@ -180,6 +180,10 @@ func (n *node) write(path string, open func(string) (vfs.File, error), data []by
 const (
 	filler     = "/filler"
 	volumeSize = 4 << 20
+	// reservedBytes is the part of a volume that producers may not use.
+	reservedBytes = volumeSize / 20
+	// maxSmallBatch exceeds the size of a transactional producer's batches.
+	maxSmallBatch = 1 << 10
 )
 
 // fill leaves so little of the volume that only the metadata log can grow.

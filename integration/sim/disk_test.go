@@ -116,7 +116,11 @@ func (d disk) Space(path string) (total, usable int64, err error) {
 		d.l.n.lastRefusingLife = max(d.l.n.lastRefusingLife, int64(d.l.number))
 		return volumeSize, free, nil
 	}
-	return d.Mem.Space(path)
+	total, usable, err = d.Mem.Space(path)
+	if d.l.n.volume > 0 && usable < reservedBytes+maxSmallBatch {
+		d.l.n.lastFullLife = max(d.l.n.lastFullLife, int64(d.l.number))
+	}
+	return total, usable, err
 }
 
 func (l *life) awaitSync(path string) {

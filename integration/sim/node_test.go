@@ -65,6 +65,8 @@ type node struct {
 	hadNoRoomForStarts bool
 	// lastRefusingLife is the number of the latest life that has seen an injected error or reportedFree, or 0.
 	lastRefusingLife int64
+	// lastFullLife is the number of the latest life that has found no room for producers on its volume, or 0.
+	lastFullLife int64
 	// storageFiles limits the descriptors of its logs, and reportedFree is the free space that its volume reports.
 	// Each applies unless it is 0.
 	storageFiles int

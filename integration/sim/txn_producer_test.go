@@ -322,7 +322,7 @@ func (p *txnProducer) send(req kmsg.Request, to func() *node, handle func(kmsg.R
 			p.sleep(200*time.Millisecond, time.Second)
 			return false
 		case protocol.ErrKafkaStorageError:
-			if api != kmsg.Produce || max(n.lastFailedLife.Load(), n.lastRefusingLife) < int64(life) {
+			if api != kmsg.Produce || max(n.lastFailedLife.Load(), n.lastRefusingLife, n.lastFullLife) < int64(life) {
 				w.failf("%s of %s is answered %v", api.Name(), p.id, code)
 			}
 		case protocol.ErrConcurrentTransactions:
