@@ -157,15 +157,21 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 		return
 	}
 	p, _ := topic.Partition(partition)
+	isOutOfSync := !slices.Contains(p.ISR, l.n.id) && !slices.Contains(p.ELR, l.n.id)
 	// A compacted replica that a reassignment adds starts over if it may have missed tombstones.
-	if c.w.compacted(topic.Name) && slices.Contains(p.AddingReplicas, l.n.id) &&
-		!slices.Contains(p.ISR, l.n.id) && !slices.Contains(p.ELR, l.n.id) {
+	if c.w.compacted(topic.Name) && slices.Contains(p.AddingReplicas, l.n.id) && isOutOfSync {
 		from = min(from, highWatermark)
 	}
 	// A follower that has fallen behind the local log of a tiered leader empties its log, and then continues after the
 	// remote records. An injected error can stop it in between.
-	if c.w.tiered(topic.Name) && l.injected.hasAny && !slices.Contains(p.ISR, l.n.id) && !slices.Contains(p.ELR, l.n.id) {
+	if c.w.tiered(topic.Name) && l.injected.hasAny && isOutOfSync {
 		from = min(from, highWatermark)
+	}
+	// DeleteRecords can leave the log start offset inside a batch. An empty follower then restarts at that batch's base
+	// offset, and its disk can refuse the append that would follow.
+	mayRefuse := l.n.lastRefusingLife == int64(l.number)
+	if highWatermark < from && from <= c.askedToDelete[k] && mayRefuse && isOutOfSync && log.LEO() == log.LocalLogStartOffset() {
+		from = highWatermark
 	}
 	if known && highWatermark < from {
 		c.w.failf("invariant 3: at node %d the high watermark of %s-%d goes back from %d to %d", l.n.id, topic.Name, partition, from, highWatermark)
