@@ -91,7 +91,7 @@ func (r *repair) stageMarker(p *patch, t *interruptedTxn) error {
 		return err
 	}
 	batch.Batch(b).SetBaseOffset(p.after)
-	batch.Batch(b).SetLeaderEpoch(int32(r.log.EpochFor(p.after)))
+	batch.Batch(b).SetLeaderEpoch(int32(r.nextEpoch(p)))
 	if _, err := r.staged.Write(b); err != nil {
 		return err
 	}

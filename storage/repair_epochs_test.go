@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
 )
 
@@ -129,6 +130,35 @@ func TestRepairFillsASuspectedGapThatBeginsAnUnknownLeaderEpoch(t *testing.T) {
 
 	check(t, r.repair(fullReplica(t)))
 	r.expectIntact()
+}
+
+// The epoch begins at offset 7. A log that rebuilds its epochs places it at offset 12, the first after the gap.
+func TestRepairFillsAGapInWhichAnEpochBeginsAlthoughTheNextOffsetsAreCompactedAway(t *testing.T) {
+	for name, removed := range map[string][]int{"the source has the gap's last offset": {10, 11}, "the patch is padded": {9, 10, 11}} {
+		t.Run(name, func(t *testing.T) {
+			r, source := fullReplica(t, 10, 11), fullReplica(t, removed...)
+			closeStore(t, r.store, 1)
+			r.edit(0, func(p []byte) []byte { return p[:6*replicaBatchBytes] })
+			check(t, segment.RemoveIndexFiles(r.mem, r.Path(), 0))
+			check(t, r.mem.Remove(filepath.Join(r.Path(), checkpoint.EpochsFile)))
+			r.open(r.mem.Kill())
+			r.scrub()
+			cfg := r.Config()
+			cfg.Compaction.Enabled = true
+			r.SetConfig(cfg)
+
+			check(t, r.repair(source))
+			expectEqual(t, "the number of damaged ranges", len(r.Damage()), 0)
+			expectEqual(t, "the number of records", len(values(t, r.Log, 0)), replicaEnd-len(removed))
+			if got, want := r.Epochs(), source.Epochs(); !slices.Equal(got, want) {
+				t.Errorf("the epochs are %v, want %v", got, want)
+			}
+			last, err := r.Fetch(t.Context(), 9)
+			check(t, err)
+			expectEqual(t, "the offset of the gap's last batch", batch.Batch(last).BaseOffset(), 9)
+			expectEqual(t, "its leader epoch", batch.Batch(last).LeaderEpoch(), 3)
+		})
+	}
 }
 
 func TestCrashDuringARepairLosesNoLearnedEpoch(t *testing.T) {

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 
+	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
@@ -278,7 +280,23 @@ func (r *repair) epochsAround(p *patch, b batch.Batch) batchEpochs {
 	if epochs := r.log.Epochs(); following < 0 && len(epochs) > 0 { // further missing segments follow
 		following = epochs[0].Epoch
 	}
-	return batchEpochs{epoch: protocol.LeaderEpoch(b.LeaderEpoch()), known: r.log.EpochFor(b.LastOffset()), following: following}
+	epoch := protocol.LeaderEpoch(b.LeaderEpoch())
+	if following < epoch {
+		// The offsets after the range can be compacted away or missing too. Rebuilt epochs only guess theirs.
+		following = max(following, r.log.epochOfNextBatch(p.To))
+	}
+	return batchEpochs{epoch: epoch, known: r.log.EpochFor(b.LastOffset()), following: following}
+}
+
+// epochOfNextBatch returns the log's epoch for its first intact batch from an offset on, or −1 if it finds none.
+func (l *Log) epochOfNextBatch(from int64) protocol.LeaderEpoch {
+	epoch := protocol.LeaderEpoch(-1)
+	// An unreadable batch is no evidence, and a reader or the scrub reports it.
+	_ = segment.Source(l.openSegment).Walk(from, l.LEO(), func(b batch.Batch) error {
+		epoch = l.EpochFor(b.LastOffset())
+		return io.EOF
+	})
+	return epoch
 }
 
 // isNew reports whether the batch has a later epoch than the log has for its offsets, other than the following epoch.
@@ -306,11 +324,21 @@ func (r *repair) hasEpoch(p *patch, b batch.Batch) bool {
 	return isUnknown || isBetween || e.epoch == -1 || e.epoch == e.following
 }
 
+// nextEpoch returns the leader epoch for a batch that the repair itself adds to a patch. The log learns the epochs
+// of the fetched batches only afterwards.
+func (r *repair) nextEpoch(p *patch) protocol.LeaderEpoch {
+	epoch := r.log.EpochFor(p.after)
+	if p.mayLearnEpochs(r.log.LEO()) {
+		epoch = max(epoch, p.epochs.EpochFor(p.after))
+	}
+	return epoch
+}
+
 // pad extends a patch up to an offset with empty batches, one for each leader epoch, so that the
 // gap does not look like damage.
 func (r *repair) pad(p *patch, limit int64) error {
 	for p.after < limit {
-		epoch := r.log.EpochFor(p.after)
+		epoch := r.nextEpoch(p)
 		to := min(limit, p.after+math.MaxInt32)
 		if _, end := r.log.EndOffsetFor(epoch); end > p.after {
 			to = min(to, end)
