@@ -58,6 +58,7 @@ type cut struct {
 	partition         *replica.Partition
 	start, end        int64
 	stable            int64 // the last stable offset at stepPrepare
+	stableAtEnd       int64 // the last stable offset of a tiered partition, just before end was read
 	manifest          *remote.Manifest
 	// recopied is a finished copy of a compacted log, or nil.
 	recopied *point.Partition
@@ -207,6 +208,9 @@ func (r *round) readHighWatermarks(ofGroups bool) {
 	for _, c := range r.cuts {
 		topic := c.partition.TopicPartition().Topic
 		if c.err == nil && ofGroups == (topic == protocol.OffsetsTopic || topic == protocol.ShareGroupStateTopic) {
+			if c.Config.Log.Tiered {
+				c.stableAtEnd = c.Log.LastStableOffset(c.partition.TierState().HighWatermark)
+			}
 			found, err := c.partition.ListOffset(replica.ListOffsetRequest{Timestamp: replica.LatestTimestamp, Client: true, CurrentLeaderEpoch: c.LeaderEpoch})
 			c.end, c.err = found.Offset, err
 		}

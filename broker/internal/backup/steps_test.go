@@ -61,12 +61,17 @@ func TestABrokerRefusesStepsThatDoNotFit(t *testing.T) {
 	})
 }
 
+// stepAfter returns the request for a step of the round that follows a point.
+func stepAfter(previous point.ID, step string) string {
+	id, _ := json.Marshal(previous) // numbers always marshal
+	return fmt.Sprintf(`{"step":%q,"coordinator":1,"timeMs":%d,"point":%s}`, step, previous.TimeMs+1, id)
+}
+
 // runSteps sends steps of a round that follows a point, as broker 1 would, and returns the last response.
 func runSteps(t *testing.T, b *buckettest.Broker, previous point.ID, steps ...string) (last string) {
 	t.Helper()
-	id, _ := json.Marshal(previous) // numbers always marshal
 	for _, step := range steps {
-		last = sendStep(t, b, nil, fmt.Sprintf(`{"step":%q,"coordinator":1,"timeMs":%d,"point":%s}`, step, previous.TimeMs+1, id))
+		last = sendStep(t, b, nil, stepAfter(previous, step))
 		if strings.Contains(last, `"error"`) {
 			t.Fatalf("the step %s has failed: %s", step, last)
 		}
@@ -124,6 +129,26 @@ func TestRoundUsesTheSegmentsThatTieringOffloadsAfterItsStart(t *testing.T) {
 		got := runSteps(t, b, previous, "hold", "offsets", "records", "release", "write")
 		if strings.Contains(got, "have left the broker") || !strings.Contains(got, `"manifest"`) {
 			t.Errorf("got %s, want a partition that begins with the new manifest", got)
+		}
+	})
+}
+
+// A restore takes the outcome of a transaction from the segments that it borrows, and not from the point.
+func TestRoundRefusesOffloadedSegmentsWithATransactionThatWasOpenAtItsCut(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topic := c.CreateTopic("t", buckettest.Tiered, b)
+		c.Configure(buckettest.BackupOn)
+		previous := c.NextPoint().ID
+		producer := topic.Producer(7)
+
+		runSteps(t, b, previous, "prepare")
+		producer.Write("a b c")
+		runSteps(t, b, previous, "hold", "offsets", "records", "release")
+		producer.Commit()
+		topic.AwaitOffloaded(3, b)
+		if got := sendStep(t, b, nil, stepAfter(previous, "write")); !strings.Contains(got, "have left the broker") {
+			t.Errorf("got %s, want a partition that keeps the point from being atomic", got)
 		}
 	})
 }

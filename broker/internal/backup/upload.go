@@ -93,10 +93,11 @@ func (s *Service) write(ctx context.Context, r *round) (out response) {
 }
 
 // renewManifest gives a cut the segments that tiering has moved to the bucket since the round began. It
-// reports false if the newer manifest ends after the cut, or has lost records at the cut's start.
+// reports false if the newer manifest has lost records at the cut's start, or has any that were not stable at the cut.
+// A restore that borrows such segments would show a part of a transaction that the point aborts.
 func (s *Service) renewManifest(c *cut) bool {
 	m, _ := s.cfg.Tier.Manifest(c.partition, c.TierState) // Without a manifest, the plan's error stands.
-	if m == nil || m.End > c.end || m.LogStartOffset > c.start {
+	if m == nil || m.End > min(c.stableAtEnd, c.end) || m.LogStartOffset > c.start {
 		return false
 	}
 	c.manifest = m
