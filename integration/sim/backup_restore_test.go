@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -129,6 +130,20 @@ func (b *backups) run(topics []*restoredTopic) {
 	}
 }
 
+// withBorrowedCommits adds the records of committed transactions that a partition's manifest has. A partition that is
+// behind can end before their markers, but its borrowed segments know the outcome.
+func (b *backups) withBorrowedCommits(records []keyedRecord, partition point.Partition, batches []batch.Batch) []keyedRecord {
+	for _, r := range b.w.check.resolve(batches, func(int64) bool { return true }) {
+		w, isKnown := b.w.load.ledger.byValue[r.value]
+		isBorrowed := partition.Start <= r.offset && r.offset < partition.From
+		if isBorrowed && isKnown && w.txn.committed != "" && !slices.Contains(records, r) {
+			records = append(records, r)
+		}
+	}
+	slices.SortFunc(records, func(a, b keyedRecord) int { return cmp.Compare(a.offset, b.offset) })
+	return records
+}
+
 func (b *backups) planRestore(from point.Backup, p *point.Point, t *point.Topic) *restoredTopic {
 	r := &restoredTopic{
 		w: b.w, name: restoredPrefix + t.Name, tiered: b.w.tiered(t.Name) && b.w.rng.IntN(4) > 0,
@@ -136,7 +151,11 @@ func (b *backups) planRestore(from point.Backup, p *point.Point, t *point.Topic)
 	}
 	for index, partition := range t.Partitions {
 		batches, _ := b.batches(from, p, t, int32(index))
-		r.partitions = append(r.partitions, &restoredPartition{Partition: partition, want: b.committed(p, partition, batches), position: partition.Start})
+		want := b.committed(p, partition, batches)
+		if r.tiered && partition.Behind {
+			want = b.withBorrowedCommits(want, partition, batches)
+		}
+		r.partitions = append(r.partitions, &restoredPartition{Partition: partition, want: want, position: partition.Start})
 		b.noteIf(r.tiered && partition.Manifest != nil, borrowingLoads)
 	}
 	return r
