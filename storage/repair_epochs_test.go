@@ -161,6 +161,32 @@ func TestRepairFillsAGapInWhichAnEpochBeginsAlthoughTheNextOffsetsAreCompactedAw
 	}
 }
 
+// If the log learned the source's epoch, it would claim it for the offsets 10 and 11 too, and no leader would have it fetch them.
+func TestRepairRefusesAnEpochInAGapIfTheBatchAfterTheGapHasDiverged(t *testing.T) {
+	r := emptyReplica(t)
+	for _, offset := range []int{0, 1, 2, 3, 4, 5, 6, 9, 12} {
+		b := replicaBatch(t, offset)
+		if b.SetLeaderEpoch(2); offset == 12 {
+			check(t, r.Roll())
+			b.SetLeaderEpoch(9)
+		}
+		_, err := r.AppendAsFollower(b)
+		check(t, err)
+	}
+	check(t, r.Flush(r.LEO()))
+	closeStore(t, r.store, 1)
+	r.edit(0, func(p []byte) []byte { return p[:6*replicaBatchBytes] })
+	r.open(r.mem)
+	r.scrub()
+	expectEqual(t, "the number of damaged ranges", len(r.Damage()), 1)
+	want := r.Epochs()
+
+	_ = r.repair(fullReplica(t)) // The range stays damaged or is skipped.
+	if got := r.Epochs(); !slices.Equal(got, want) {
+		t.Errorf("the epochs are %v, want %v", got, want)
+	}
+}
+
 func TestCrashDuringARepairLosesNoLearnedEpoch(t *testing.T) {
 	healthy := fullReplica(t)
 	for cut, isDone := 1, false; !isDone && !t.Failed(); cut++ {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
@@ -53,6 +54,8 @@ type patch struct {
 	epochs checkpoint.Epochs
 	// isContradicted is set once this log has had better evidence for an epoch. No CRC covers that of the source.
 	isContradicted bool
+	// sharedEpoch calls sharedEpochAfter for the source whose batches are being staged. Few repairs need that fetch.
+	sharedEpoch func() protocol.LeaderEpoch
 }
 
 func (p *patch) hasFetched() bool { return p.fetchedTo > 0 }
@@ -120,6 +123,7 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 		}
 		before := p.next
 		data, err := sources[i].Fetch(ctx, p.next)
+		p.sharedEpoch = sync.OnceValue(func() protocol.LeaderEpoch { return r.sharedEpochAfter(ctx, p, sources[i]) })
 		if err == nil && r.beginsUnknownEpoch(p, data) {
 			err = r.checkPrecedingBatch(ctx, p, sources[i])
 		}
@@ -282,21 +286,28 @@ func (r *repair) epochsAround(p *patch, b batch.Batch) batchEpochs {
 	}
 	epoch := protocol.LeaderEpoch(b.LeaderEpoch())
 	if following < epoch {
-		// The offsets after the range can be compacted away or missing too. Rebuilt epochs only guess theirs.
-		following = max(following, r.log.epochOfNextBatch(p.To))
+		following = max(following, p.sharedEpoch())
 	}
 	return batchEpochs{epoch: epoch, known: r.log.EpochFor(b.LastOffset()), following: following}
 }
 
-// epochOfNextBatch returns the log's epoch for its first intact batch from an offset on, or −1 if it finds none.
-func (l *Log) epochOfNextBatch(from int64) protocol.LeaderEpoch {
-	epoch := protocol.LeaderEpoch(-1)
+// sharedEpochAfter returns the epoch of the log's first batch after a range, if that is later than the log's epoch at the
+// range's end, and the source has it too. Otherwise it returns −1. The offsets in between are compacted away or missing, so
+// rebuilt epochs only guess theirs. The shared epoch proves that both logs have the same history up to there (KIP-101).
+func (r *repair) sharedEpochAfter(ctx context.Context, p *patch, source Source) protocol.LeaderEpoch {
+	l, next := r.log, p.To
 	// An unreadable batch is no evidence, and a reader or the scrub reports it.
-	_ = segment.Source(l.openSegment).Walk(from, l.LEO(), func(b batch.Batch) error {
-		epoch = l.EpochFor(b.LastOffset())
+	_ = segment.Source(l.openSegment).Walk(p.To, l.LEO(), func(b batch.Batch) error {
+		next = b.LastOffset()
 		return io.EOF
 	})
-	return epoch
+	if own := l.EpochFor(next); own > l.EpochFor(p.To) {
+		data, err := source.Fetch(ctx, next)
+		if b, _, parseErr := batch.NextStored(data); err == nil && parseErr == nil && b.LeaderEpoch() == int32(own) {
+			return own
+		}
+	}
+	return -1
 }
 
 // isNew reports whether the batch has a later epoch than the log has for its offsets, other than the following epoch.
