@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"slices"
-	"sync"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol"
@@ -54,8 +53,8 @@ type patch struct {
 	epochs checkpoint.Epochs
 	// isContradicted is set once this log has had better evidence for an epoch. No CRC covers that of the source.
 	isContradicted bool
-	// sharedEpoch calls sharedEpochAfter for the source whose batches are being staged. Few repairs need that fetch.
-	sharedEpoch func() protocol.LeaderEpoch
+	// sharedEpoch is the result of sharedEpochAfter for the source whose batches are being staged, or −1 if they do not need it.
+	sharedEpoch protocol.LeaderEpoch
 }
 
 func (p *patch) hasFetched() bool { return p.fetchedTo > 0 }
@@ -123,7 +122,10 @@ func (r *repair) fill(ctx context.Context, p *patch, sources []Source) error {
 		}
 		before := p.next
 		data, err := sources[i].Fetch(ctx, p.next)
-		p.sharedEpoch = sync.OnceValue(func() protocol.LeaderEpoch { return r.sharedEpochAfter(ctx, p, sources[i]) })
+		p.sharedEpoch = -1
+		if err == nil && exceedsEpoch(data, p.To, r.followingEpoch(p)) {
+			p.sharedEpoch = r.sharedEpochAfter(ctx, p, sources[i])
+		}
 		if err == nil && r.beginsUnknownEpoch(p, data) {
 			err = r.checkPrecedingBatch(ctx, p, sources[i])
 		}
@@ -280,15 +282,34 @@ type batchEpochs struct {
 }
 
 func (r *repair) epochsAround(p *patch, b batch.Batch) batchEpochs {
-	following := r.log.EpochFor(p.To)
-	if epochs := r.log.Epochs(); following < 0 && len(epochs) > 0 { // further missing segments follow
-		following = epochs[0].Epoch
-	}
-	epoch := protocol.LeaderEpoch(b.LeaderEpoch())
+	epoch, following := protocol.LeaderEpoch(b.LeaderEpoch()), r.followingEpoch(p)
 	if following < epoch {
-		following = max(following, p.sharedEpoch())
+		following = max(following, p.sharedEpoch)
 	}
 	return batchEpochs{epoch: epoch, known: r.log.EpochFor(b.LastOffset()), following: following}
+}
+
+// followingEpoch returns the log's epoch at the end of a range.
+func (r *repair) followingEpoch(p *patch) protocol.LeaderEpoch {
+	following := r.log.EpochFor(p.To)
+	if epochs := r.log.Epochs(); following < 0 && len(epochs) > 0 { // further missing segments follow
+		return epochs[0].Epoch
+	}
+	return following
+}
+
+// exceedsEpoch reports whether any of the leading valid batches that begin below an offset has a later leader epoch.
+func exceedsEpoch(data []byte, end int64, epoch protocol.LeaderEpoch) bool {
+	for {
+		b, rest, err := batch.NextStored(data)
+		if err != nil || b.BaseOffset() >= end {
+			return false
+		}
+		if b.LeaderEpoch() > int32(epoch) {
+			return true
+		}
+		data = rest
+	}
 }
 
 // sharedEpochAfter returns the epoch of the log's first batch after a range, if that is later than the log's epoch at the
