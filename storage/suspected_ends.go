@@ -74,8 +74,10 @@ func (l *Log) restoreSuspectedEndsLocked() {
 		if s := l.segmentBeforeLocked(gap); !listsGap(l.damage.ranges[s], gap) {
 			l.suspectEndLocked(s, gap)
 		}
-		// The start has not read all segments in which a transaction may have begun.
-		l.damage.transactional = l.damage.transactional || l.producers.HasTransactions()
+	}
+	// The start has not read all segments in which a transaction may have begun.
+	if len(l.damage.ends.gaps) > 0 && l.producers.HasTransactions() {
+		l.damage.transactional = true
 	}
 	if len(l.damage.ends.saved) > 0 {
 		l.opts.health.add(l) // The inspections remove an outdated file.
@@ -106,13 +108,16 @@ func (l *Log) awaitsAnswerLocked(r damage.Range, cause error) bool {
 // postponesCleaningLocked reports whether the cleaner must wait for a gap's answer. The missing batches
 // could have values that a later tombstone deletes, or the marker of an aborted transaction.
 func (l *Log) postponesCleaningLocked() bool {
-	gaps := l.damage.ends.gaps
-	return len(gaps) > 0 && slices.ContainsFunc(l.damageLocked(), func(r damage.Range) bool { return r.Suspected && listsGap(gaps, r) })
+	ends := &l.damage.ends
+	return len(ends.gaps) > 0 && slices.ContainsFunc(l.damageLocked(), ends.remembers)
 }
+
+// remembers reports whether a range is one of the gaps, and no repair has confirmed it as damage.
+func (e suspectedEnds) remembers(r damage.Range) bool { return r.Suspected && listsGap(e.gaps, r) }
 
 // isSkipped reports whether readers skip a range that is still suspected.
 func (e suspectedEnds) isSkipped(r damage.Range) bool {
-	return r.Suspected && listsGap(e.unanswered, r) && listsGap(e.gaps, r)
+	return e.remembers(r) && listsGap(e.unanswered, r)
 }
 
 // readSuspectedEnds is called before the segments are loaded.

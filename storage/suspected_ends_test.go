@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage/internal/checkpoint"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // suspectingReplica returns a flushed replica whose recovery has found the offsets 18 and 19 missing. Their segment
@@ -18,11 +20,19 @@ func suspectingReplica(t *testing.T) *testReplica {
 	r := fullReplica(t, 13)
 	closeStore(t, r.store, 1)
 	r.edit(10, func(data []byte) []byte { return data[:7*replicaBatchBytes] })
-	check(t, segment.RemoveIndexFiles(r.mem, r.Path(), 10))
-	check(t, errors.Join(r.mem.Remove("/d/"+cleanShutdownFile), r.mem.Remove("/d/"+checkpoint.RecoveryPointFile)))
+	forgetSync(t, r.mem, r.Path(), 10)
 	r.open(r.mem)
 	check(t, errors.Join(r.Flush(replicaEnd), r.store.checkpointRecoveryPoints(r.owner)))
 	return r
+}
+
+// forgetSync removes the files of a closed store that show that a segment of a log was synced.
+func forgetSync(t *testing.T, fs vfs.FS, logPath string, base int64) {
+	t.Helper()
+	check(t, segment.RemoveIndexFiles(fs, logPath, base))
+	for _, name := range []string{cleanShutdownFile, checkpoint.RecoveryPointFile} {
+		check(t, fs.Remove(filepath.Join(filepath.Dir(logPath), name)))
+	}
 }
 
 func (r *testReplica) advanceClock(by time.Duration) {
@@ -123,8 +133,7 @@ func gappedCompactedLog(t *testing.T, firstSegment func(*compactedLog)) *compact
 	file, err := c.mem.OpenWrite(path)
 	check(t, err)
 	check(t, errors.Join(file.Truncate(int64(len(readFile(t, c.mem, path))-lostBytes)), file.Close()))
-	check(t, segment.RemoveIndexFiles(c.mem, c.Path(), 0))
-	check(t, errors.Join(c.mem.Remove("/a/"+cleanShutdownFile), c.mem.Remove("/a/"+checkpoint.RecoveryPointFile)))
+	forgetSync(t, c.mem, c.Path(), 0)
 	c = c.restartedOn(c.mem)
 	c.askInVain()
 	expectEqual(t, "the number of suspected ranges", len(c.Damage()), 1)
