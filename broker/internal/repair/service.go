@@ -141,11 +141,7 @@ func (s *Service) round(ctx context.Context) {
 	img, replicas := s.cfg.Replicas()
 	assessed := make([]assessment, len(replicas))
 	for i, r := range replicas {
-		assessed[i] = assessment{r, conditionOf(img, r, s.cfg.Node)}
-		if img.Level().HasDirectories() && s.leaders.isOutdated(r) {
-			assessed[i].damaged = true
-			s.Recheck() // Another replica may have yet to join the ISR.
-		}
+		assessed[i] = assessment{r, s.conditionOf(img, r)}
 	}
 	if img.Level().HasDirectories() {
 		s.updateWithdrawals(ctx, img, assessed)

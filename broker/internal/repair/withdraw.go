@@ -28,6 +28,8 @@ const (
 // condition holds the facts that decide whether a replica should be electable.
 type condition struct {
 	withdrawn, damaged, full, stalls bool
+	// outdated is set if the replica's coordinator may have loaded the log before its repair.
+	outdated bool
 	// alternatives are the other replicas that the controller could elect now.
 	alternatives []protocol.NodeID
 }
@@ -42,13 +44,14 @@ const (
 )
 
 func (c condition) nextStep() withdrawalStep {
-	needed := len(c.alternatives) == 0 || (!c.damaged && !c.full)
+	lacksRecords := c.damaged || c.outdated
+	needed := len(c.alternatives) == 0 || (!lacksRecords && !c.full)
 	switch {
 	case needed && c.withdrawn:
 		return stepRestore
 	case needed, c.withdrawn && !c.stalls:
 		return stepNone
-	case c.damaged, c.withdrawn: // repeating the report removes a replica from the ISR
+	case lacksRecords, c.withdrawn: // repeating the report removes a replica from the ISR
 		return stepWithdraw
 	}
 	return stepWithdrawIfSpace
@@ -83,9 +86,9 @@ type assessment struct {
 	condition
 }
 
-// conditionOf returns the condition of the replica on broker local.
-func conditionOf(img *metadata.Image, r Replica, local protocol.NodeID) condition {
-	p := r.Assignment
+// conditionOf returns the condition of a replica on this broker.
+func (s *Service) conditionOf(img *metadata.Image, r Replica) condition {
+	p, local := r.Assignment, s.cfg.Node
 	damage := slices.DeleteFunc(r.Log.Damage(), func(d storage.DamagedRange) bool { return d.Suspected })
 	alternatives := slices.DeleteFunc(electable(img, p), func(id protocol.NodeID) bool { return id == local })
 	uncommittedDamage := len(damage) > 0 && damage[len(damage)-1].To > r.HighWatermark()
@@ -101,6 +104,7 @@ func conditionOf(img *metadata.Image, r Replica, local protocol.NodeID) conditio
 	return condition{
 		withdrawn:    IsWithdrawn(p, local),
 		damaged:      len(damage) > 0,
+		outdated:     s.leaders.isOutdated(r),
 		full:         r.Log.Dir().Full(),
 		stalls:       r.Stalls,
 		alternatives: alternatives,
@@ -118,6 +122,9 @@ func (s *Service) updateWithdrawals(ctx context.Context, img *metadata.Image, re
 	for _, r := range replicas {
 		if r.withdrawn {
 			count++
+		}
+		if r.outdated {
+			s.Recheck() // Another replica may have yet to join the ISR.
 		}
 		switch step := r.nextStep(); {
 		case r.Moving:

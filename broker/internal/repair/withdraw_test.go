@@ -19,6 +19,8 @@ func TestWithdrawalSteps(t *testing.T) {
 		{condition{alternatives: others}, stepNone},
 		{condition{damaged: true, full: true}, stepNone},
 		{condition{damaged: true, alternatives: others}, stepWithdraw},
+		{condition{outdated: true}, stepNone},
+		{condition{outdated: true, alternatives: others}, stepWithdraw},
 		{condition{full: true, alternatives: others}, stepWithdrawIfSpace},
 		{condition{withdrawn: true, damaged: true, alternatives: others}, stepNone},
 		{condition{withdrawn: true, full: true, alternatives: others}, stepNone},
