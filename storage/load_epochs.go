@@ -35,29 +35,21 @@ func (l *Log) loadEpochs() (bool, error) {
 }
 
 // confirmEpochsLocked rebuilds the epochs if the checkpoint is stale. Logs that agree on the
-// epoch at an offset agree on all before it (KIP-101), so it is enough to check the last batch
+// epoch at an offset agree on all before it (KIP-101), so it is usually enough to check the last batch
 // that recovery has not read.
 func (l *Log) confirmEpochsLocked(checked rebuiltFrom) error {
-	i := len(l.segments) - 1
-	for i >= 0 && (checked.hasWhole(l.segments[i]) || l.segments[i].Size == 0) {
-		i--
-	}
-	if i < 0 || l.endLocked(i) <= l.localStartLocked() {
+	i := l.unreadBeforeLocked(len(l.segments), checked)
+	if i < 0 {
 		return nil
 	}
-	r, err := l.walkerLocked(i)
-	if err != nil {
-		return err
-	}
-	defer r.Release()
-	stale, previous := false, protocol.LeaderEpoch(0)
-	err = r.Tail(r.End, func(b batch.Batch) error {
-		// An epoch that decreases is damage in the batch, which no CRC covers.
-		if epoch := protocol.LeaderEpoch(b.LeaderEpoch()); epoch >= previous && b.LastOffset() >= l.localStartLocked() {
-			stale, previous = l.epochs.EpochFor(b.LastOffset()) != epoch, epoch
+	stale, err := l.endsInOtherEpochLocked(i)
+	// An epoch that recovery has taken from a batch says nothing about the checkpoint's earlier entries.
+	for err == nil && !stale && l.epochs.IsCorrected(l.endLocked(i)-1) {
+		if i = l.unreadBeforeLocked(i, checked); i < 0 {
+			break
 		}
-		return nil
-	})
+		stale, err = l.endsInOtherEpochLocked(i)
+	}
 	if err == nil && stale {
 		l.log.Warn().Str("path", filepath.Join(l.path, checkpoint.EpochsFile)).Msg("leader epoch checkpoint is stale, rebuilding it from the log")
 		err = l.rebuildEpochsLocked(checked)
@@ -66,6 +58,34 @@ func (l *Log) confirmEpochsLocked(checked rebuiltFrom) error {
 	}
 	l.epochs.TruncateFromStart(l.decidedStartLocked())
 	return err
+}
+
+// unreadBeforeLocked returns the last segment before segment i with records that recovery may not have read, or −1.
+func (l *Log) unreadBeforeLocked(i int, checked rebuiltFrom) int {
+	for i--; i >= 0 && l.endLocked(i) > l.localStartLocked(); i-- {
+		if s := l.segments[i]; s.Size > 0 && !checked.hasWhole(s) {
+			return i
+		}
+	}
+	return -1
+}
+
+// endsInOtherEpochLocked reports whether the last batch of segment i has another epoch than the log has for its offsets.
+func (l *Log) endsInOtherEpochLocked(i int) (bool, error) {
+	r, err := l.walkerLocked(i)
+	if err != nil {
+		return false, err
+	}
+	defer r.Release()
+	differs, previous := false, protocol.LeaderEpoch(0)
+	err = r.Tail(r.End, func(b batch.Batch) error {
+		// An epoch that decreases is damage in the batch, which no CRC covers.
+		if epoch := protocol.LeaderEpoch(b.LeaderEpoch()); epoch >= previous && b.LastOffset() >= l.localStartLocked() {
+			differs, previous = l.epochs.EpochFor(b.LastOffset()) != epoch, epoch
+		}
+		return nil
+	})
+	return differs, err
 }
 
 // prependEpochsLocked adds the epochs before the checkpoint's first entry. They are missing if

@@ -103,6 +103,12 @@ func (c *Epochs) EpochFor(offset int64) protocol.LeaderEpoch {
 	return c.Entries[begun-1].Epoch
 }
 
+// IsCorrected reports whether the file has an epoch for an offset, and the history now has another.
+func (c *Epochs) IsCorrected(offset int64) bool {
+	saved := (&Epochs{Entries: c.Saved}).EpochFor(offset)
+	return saved != undefined && saved != c.EpochFor(offset)
+}
+
 // begunBy counts the entries that start at or below an offset.
 func begunBy(entries []EpochEntry, offset int64) int {
 	return sort.Search(len(entries), func(i int) bool { return entries[i].Start > offset })
