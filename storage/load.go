@@ -130,7 +130,7 @@ func (l *Log) loadLocked() error {
 	if err := l.loadEndsLocked(entries); err != nil {
 		return err
 	}
-	if err := l.confirmEpochsLocked(checked); err != nil {
+	if err := l.confirmEpochsLocked(checked, epochsKnown); err != nil {
 		return err
 	}
 	l.auditBelow = l.leo

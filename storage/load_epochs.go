@@ -37,14 +37,14 @@ func (l *Log) loadEpochs() (bool, error) {
 // confirmEpochsLocked rebuilds the epochs if the checkpoint is stale. Logs that agree on the
 // epoch at an offset agree on all before it (KIP-101), so it is usually enough to check the last batch
 // that recovery has not read.
-func (l *Log) confirmEpochsLocked(checked rebuiltFrom) error {
+func (l *Log) confirmEpochsLocked(checked rebuiltFrom, hasCheckpoint bool) error {
 	i := l.unreadBeforeLocked(len(l.segments), checked)
 	if i < 0 {
 		return nil
 	}
 	stale, err := l.endsInOtherEpochLocked(i)
 	// An epoch that recovery has taken from a batch says nothing about the checkpoint's earlier entries.
-	for err == nil && !stale && l.epochs.IsCorrected(l.endLocked(i)-1) {
+	for err == nil && !stale && hasCheckpoint && l.epochs.IsCorrected(l.unreadEndLocked(i, checked)-1) {
 		if i = l.unreadBeforeLocked(i, checked); i < 0 {
 			break
 		}
@@ -68,6 +68,15 @@ func (l *Log) unreadBeforeLocked(i int, checked rebuiltFrom) int {
 		}
 	}
 	return -1
+}
+
+// unreadEndLocked returns the resume point if recovery has used one in segment i, or else the segment's end.
+// After an ordinary crash, the checkpoint can lack the epochs above a resume point.
+func (l *Log) unreadEndLocked(i int, checked rebuiltFrom) int64 {
+	if from, ok := checked[l.segments[i]]; ok {
+		return from
+	}
+	return l.endLocked(i)
 }
 
 // endsInOtherEpochLocked reports whether the last batch of segment i has another epoch than the log has for its offsets.

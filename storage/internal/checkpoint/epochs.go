@@ -103,10 +103,9 @@ func (c *Epochs) EpochFor(offset int64) protocol.LeaderEpoch {
 	return c.Entries[begun-1].Epoch
 }
 
-// IsCorrected reports whether the file has an epoch for an offset, and the history now has another.
+// IsCorrected reports whether the history has an epoch for an offset that the file does not have for it.
 func (c *Epochs) IsCorrected(offset int64) bool {
-	saved := (&Epochs{Entries: c.Saved}).EpochFor(offset)
-	return saved != undefined && saved != c.EpochFor(offset)
+	return (&Epochs{Entries: c.Saved}).EpochFor(offset) != c.EpochFor(offset)
 }
 
 // begunBy counts the entries that start at or below an offset.
