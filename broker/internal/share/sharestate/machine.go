@@ -53,12 +53,14 @@ type entry struct {
 	// snapshotOffset is the offset of the first record that the state depends on.
 	snapshotOffset int64
 	updates        int // since the snapshot
-	undecodable    bool
+	// wasUpdated is set once an update of this state epoch has been replayed. A snapshot does not show that.
+	wasUpdated  bool
+	undecodable bool
 }
 
 // usedByLeader reports whether the state shows a change since it was initialized with a leader epoch.
 func (e *entry) usedByLeader(initial protocol.LeaderEpoch) bool {
-	return e.updates > 0 || e.LeaderEpoch > initial || e.Complete > 0 || len(e.Batches) > 0
+	return e.wasUpdated || e.LeaderEpoch > initial || e.Complete > 0 || len(e.Batches) > 0
 }
 
 // NewMachine returns a machine without share partitions.

@@ -41,6 +41,31 @@ func TestLateInitializationKeepsAcknowledgements(t *testing.T) {
 	}
 }
 
+// A snapshot of a share partition whose records are all acknowledged looks like the result of a reset.
+func TestLateInitializationKeepsAcknowledgementsAfterASnapshot(t *testing.T) {
+	for writes := int64(1); writes <= 6; writes++ {
+		for _, isCold := range []bool{false, true} {
+			m := newTestMachine()
+			m.cfg.UpdatesPerSnapshot = 2
+			apply(t, m, Initialize, State{StateEpoch: 3})
+			for start := int64(1); start <= writes; start++ {
+				apply(t, m, Write, State{StateEpoch: 3, StartOffset: start})
+			}
+			if isCold {
+				for _, r := range m.snapshotAll(time.UnixMilli(2000)).Records {
+					m.Replay(r)
+				}
+			}
+			if got := apply(t, m, Initialize, State{StateEpoch: 3}); got.StartOffset != writes {
+				t.Errorf("cold snapshot %t: a repeated initialization moved the start offset from %d to %d", isCold, writes, got.StartOffset)
+			}
+			if got := apply(t, m, Initialize, State{StateEpoch: 4}); got.StartOffset != 0 {
+				t.Errorf("the start offset is %d after a reset to 0", got.StartOffset)
+			}
+		}
+	}
+}
+
 func TestMissingStateIsRecognizedByItsMessage(t *testing.T) {
 	for leaderEpoch, want := range map[protocol.LeaderEpoch]bool{0: true, -1: false} {
 		out := newTestMachine().Handle(time.UnixMilli(1000), 1, Request{Operation: Read, State: State{LeaderEpoch: leaderEpoch}})

@@ -93,6 +93,7 @@ func (m *Machine) Replay(rec coordinator.Record) {
 		next = nil
 	case kind == snapshotType:
 		err = next.loadSnapshot(rec.Value)
+		next.wasUpdated = old != nil && old.wasUpdated && old.StateEpoch == next.StateEpoch
 	case old != nil:
 		*next = *old
 		fallthrough
@@ -136,5 +137,6 @@ func (e *entry) applyUpdate(value []byte) error {
 	}
 	e.Complete, e.Batches = v.DeliveryCompleteCount, Merge(e.Batches, normalize(v.StateBatches, e.StartOffset), e.StartOffset)
 	e.updates++
+	e.wasUpdated = true
 	return nil
 }
