@@ -59,8 +59,10 @@ type entry struct {
 }
 
 // usedByLeader reports whether the state shows a change since it was initialized with a leader epoch.
-func (e *entry) usedByLeader(initial protocol.LeaderEpoch) bool {
-	return e.wasUpdated || e.LeaderEpoch > initial || e.Complete > 0 || len(e.Batches) > 0
+// A group that has lost records may reuse its state epoch for a reset, so only the updates since the snapshot count then.
+func (e *entry) usedByLeader(o Outages) bool {
+	isUpdated := e.updates > 0 || (e.wasUpdated && !o.GroupLost)
+	return isUpdated || e.LeaderEpoch > o.lastEpoch() || e.Complete > 0 || len(e.Batches) > 0
 }
 
 // NewMachine returns a machine without share partitions.
@@ -180,7 +182,7 @@ func (m *Machine) initialize(nowMs int64, r Request, old *entry) ([]coordinator.
 	}
 	if old != nil {
 		// A retry may arrive after acknowledgements. Added partitions start at 0, but so may a reset.
-		retry := r.StartOffset == Unset || (r.StartOffset == 0 && old.usedByLeader(next.LeaderEpoch))
+		retry := r.StartOffset == Unset || (r.StartOffset == 0 && old.usedByLeader(outages))
 		forgotten := outages.GroupLost && r.StartOffset == Unset
 		if ((r.StateEpoch == old.StateEpoch && retry) || forgotten) && !old.undecodable {
 			return nil, nil

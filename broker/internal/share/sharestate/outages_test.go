@@ -3,6 +3,7 @@ package sharestate
 import (
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/klamm/klamm/internal/wire/logreport"
 )
@@ -64,5 +65,19 @@ func TestGroupThatHasLostItsEpochKeepsItsPositionAndCanResetIt(t *testing.T) {
 	}
 	if got := apply(t, m, Initialize, State{StateEpoch: 2, StartOffset: 10}); got.StartOffset != 10 || got.StateEpoch != 6 {
 		t.Errorf("a reset leaves %+v, want offset 10 in state epoch 6", got)
+	}
+}
+
+func TestIdleGroupThatHasLostAResetCanRepeatIt(t *testing.T) {
+	m := newTestMachine()
+	m.cfg.UpdatesPerSnapshot = 2
+	apply(t, m, Initialize, State{StateEpoch: 5})
+	apply(t, m, Write, State{StateEpoch: 5, StartOffset: 40})
+	for _, r := range m.snapshotAll(time.UnixMilli(2000)).Records {
+		m.Replay(r)
+	}
+	setOutages(m, Outages{GroupLost: true}, true)
+	if got := apply(t, m, Initialize, State{StateEpoch: 5}); got.StartOffset != 0 {
+		t.Errorf("the start offset is %d after a reset to 0", got.StartOffset)
 	}
 }
