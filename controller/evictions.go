@@ -50,6 +50,8 @@ type eviction struct {
 	isAway bool
 	// isUnreachable is set if any evidence since the last relapse was of that kind.
 	isUnreachable bool
+	// wasInForce is set if the broker has been evicted since the last relapse. Evidence with a common cause evicts nobody.
+	wasInForce bool
 }
 
 func (e *eviction) lasts(now time.Time) bool { return now.Sub(e.lastEvidence) < holds[e.hold] }
@@ -67,7 +69,7 @@ func (all *evictions) accuse(id protocol.NodeID, f fault, cause string, now time
 		e = new(eviction)
 		all.of[id] = e
 	} else if !e.isAway && !e.lasts(now) {
-		e.hold, e.isUnreachable = min(e.hold+1, len(holds)-1), false
+		e.hold, e.isUnreachable, e.wasInForce = min(e.hold+1, len(holds)-1), false, false
 	}
 	e.cause, e.hold, e.lastEvidence, e.isAway = cause, max(e.hold, int(f)), now, f == silent
 	e.isUnreachable = e.isUnreachable || f == unreachable
@@ -86,11 +88,11 @@ func (all *evictions) isUnreachable(id protocol.NodeID, at time.Time) bool {
 	return e != nil && e.isUnreachable && e.lasts(at)
 }
 
-// restarted forgets the evidence against a broker, because the restart may have removed its cause. An unreachable
-// broker stays evicted, and its peers get the time to report the new process.
+// restarted forgets the evidence against a broker, because the restart may have removed its cause. A broker that
+// was evicted as unreachable stays evicted, and its peers get the time to report the new process.
 func (all *evictions) restarted(id protocol.NodeID, lastHeard time.Time) {
 	e := all.of[id]
-	if all.isUnreachable(id, lastHeard) {
+	if all.isUnreachable(id, lastHeard) && e.wasInForce {
 		e.hold, e.isAway = max(e.hold, int(unreachable)+1), true
 		return
 	}
@@ -130,7 +132,9 @@ func (all *evictions) update(img *metadata.Image, sessions map[protocol.NodeID]*
 	evicted = slices.Compact(evicted)
 	all.current = liveness.Evictions{Evicted: evicted}
 	for _, id := range evicted {
-		if own, e := sessions[id], all.of[id]; own != nil {
+		e := all.of[id]
+		e.wasInForce = true
+		if own := sessions[id]; own != nil {
 			all.classify(id, e, own.report, now)
 		}
 	}
