@@ -26,6 +26,12 @@ func (c *checks) refetchesBelow(l *life, topic *metadata.Topic, p *metadata.Part
 	if damage := log.Damage(); c.w.tiered(topic.Name) && len(damage) > 0 && damage[0].From <= log.LocalLogStartOffset() {
 		from, to = damage[0].From, damage[0].To // MissingStart is empty for a tiered log.
 	}
+	// On a full volume, retention removes segments before it can save the log start offset. After a crash in between,
+	// even a leader lists them as missing.
+	if from < to && trimmed(topic.Name) && l.n.hadNoRoomForStarts {
+		c.w.tiers.checkStart(key{topic.ID, p.ID}, topic.Name, to) // The records must have expired.
+		return to
+	}
 	if from < to && l.n.id != p.Leader {
 		return min(to, c.mayBeDeletedBelow(topic, p))
 	}
