@@ -50,7 +50,7 @@ type eviction struct {
 	isAway bool
 	// isUnreachable is set if any evidence since the last relapse was of that kind.
 	isUnreachable bool
-	// wasInForce is set if the broker has been evicted since the last relapse. Evidence with a common cause evicts nobody.
+	// wasInForce is set once that evidence has evicted the running broker. Evidence with a common cause evicts nobody.
 	wasInForce bool
 }
 
@@ -126,15 +126,18 @@ func (all *evictions) update(img *metadata.Image, sessions map[protocol.NodeID]*
 	evicted = slices.DeleteFunc(evicted, func(id protocol.NodeID) bool {
 		return !all.of[id].isCurrent(now) && !slices.Contains(all.current.Evicted, id)
 	})
+	for _, id := range evicted {
+		if e := all.of[id]; e.isUnreachable && !e.isAway {
+			e.wasInForce = true
+		}
+	}
 	// A silent broker is evicted even without a hold, and whatever the evidence against the others.
 	evicted = append(evicted, all.silentBrokers(img, sessions, now)...)
 	slices.Sort(evicted)
 	evicted = slices.Compact(evicted)
 	all.current = liveness.Evictions{Evicted: evicted}
 	for _, id := range evicted {
-		e := all.of[id]
-		e.wasInForce = true
-		if own := sessions[id]; own != nil {
+		if own, e := sessions[id], all.of[id]; own != nil {
 			all.classify(id, e, own.report, now)
 		}
 	}

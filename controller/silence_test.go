@@ -370,22 +370,29 @@ func TestUnreachableBrokerStaysEvictedAfterARestart(t *testing.T) {
 }
 
 func TestEvidenceAgainstManyEvictsNobodyAfterARestart(t *testing.T) {
-	withReporters(t, true, []int32{1, 2, 3, 4, 5}, func(w *reporters) {
-		w.place([]int32{1, 2, 3})
-		w.report(steadyHeartbeats+time.Second, steady(1, 2, 3, 4, 5))
-		hang, witness := liveness.Report{DiskHang: 5 * time.Second}, w.accusing(3)
-		w.report(time.Second, map[int32]liveness.Report{1: {}, 2: {}, 3: {}, 4: {}, 5: hang})
-		w.report(time.Second, map[int32]liveness.Report{1: witness, 2: witness, 3: {}, 4: witness, 5: hang})
-		w.report(time.Second, map[int32]liveness.Report{1: {}, 2: {}, 3: {}, 4: {}, 5: hang})
-		w.expect("1 [1 2 3]")
+	for _, isReportedAsSilent := range []bool{false, true} {
+		withReporters(t, true, []int32{1, 2, 3, 4, 5}, func(w *reporters) {
+			w.place([]int32{1, 2, 3})
+			w.report(steadyHeartbeats+time.Second, steady(1, 2, 3, 4, 5))
+			hang, witness := liveness.Report{DiskHang: 5 * time.Second}, w.accusing(3)
+			w.report(time.Second, map[int32]liveness.Report{1: {}, 2: {}, 3: {}, 4: {}, 5: hang})
+			w.report(time.Second, map[int32]liveness.Report{1: witness, 2: witness, 3: {}, 4: witness, 5: hang})
+			w.report(5*time.Second, map[int32]liveness.Report{1: {}, 2: {}, 3: {}, 4: {}, 5: hang})
+			w.expect("1 [1 2 3]")
 
-		w.report(time.Minute, steady(1, 2, 4, 5))
-		w.epochs[3] = w.join(3, 33)
-		w.report(250*time.Millisecond, steady(1, 2, 3, 4, 5))
-		if got := w.rejoin(3); got != protocol.None {
-			w.t.Errorf("a proposal to readmit the broker gets %v", got)
-		}
-	})
+			if isReportedAsSilent {
+				w.report(1500*time.Millisecond, map[int32]liveness.Report{1: {}, 2: {}, 4: {}, 5: hang})
+				w.report(time.Second, map[int32]liveness.Report{1: witness, 2: witness, 4: witness, 5: hang})
+				w.expect("1 [1 2]")
+			}
+			w.report(time.Minute, steady(1, 2, 4, 5))
+			w.epochs[3] = w.join(3, 33)
+			w.report(250*time.Millisecond, steady(1, 2, 3, 4, 5))
+			if got := w.rejoin(3); got != protocol.None {
+				w.t.Errorf("reported as silent %t: a proposal to readmit the broker gets %v", isReportedAsSilent, got)
+			}
+		})
+	}
 }
 
 func TestLateHeartbeatsDoNotEndAnEviction(t *testing.T) {
