@@ -51,26 +51,31 @@ func (p *Partition) positionLocked() (at Position, ok bool) {
 		return Position{}, false
 	}
 	start, _ := decidedStart(p.log)
-	at = Position{
+	return Position{
 		Leader: p.state.Leader, LeaderEpoch: p.state.LeaderEpoch,
-		Offset: p.log.LEO(), LastEpoch: -1,
+		Offset: p.log.LEO(), LastEpoch: p.lastEpochLocked(),
 		LogStartOffset: start, HighWatermark: p.highWatermark,
 		Throttled: p.followerThrottledLocked(), Behind: p.isBehindLocked(), Flushed: p.config.isFlushed(),
-	}
+	}, true
+}
+
+// lastEpochLocked returns the leader epoch in which the log ends, or −1.
+func (p *Partition) lastEpochLocked() protocol.LeaderEpoch {
 	if epoch, ok := p.log.LatestEpoch(); ok {
-		at.LastEpoch = epoch
+		return epoch
 	}
-	return at, true
+	return -1
 }
 
 // errStalePosition means that the position has changed since the request to the leader.
 var errStalePosition = fmt.Errorf("the replica changed after the fetch was sent: %w", protocol.ErrFencedLeaderEpoch)
 
 // checkPositionLocked returns an error if a response for that position is stale. A late response
-// from an earlier leader must not change the log.
+// from an earlier leader must not change the log. Neither must a late response to a previous fetcher:
+// the log may have been truncated since, and have reached the same offset in another epoch.
 func (p *Partition) checkPositionLocked(at Position) error {
 	moved := p.role != roleFollower || p.state.LeaderEpoch != at.LeaderEpoch
-	if moved || p.log.LEO() != at.Offset {
+	if moved || p.log.LEO() != at.Offset || p.lastEpochLocked() != at.LastEpoch {
 		return errStalePosition
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/protocol"
+	"github.com/klamm/klamm/protocol/batch"
 )
 
 // following returns a partition on broker 1 that follows broker 2 in leader epoch 3.
@@ -80,6 +81,27 @@ func TestStaleResponseChangesNothing(t *testing.T) {
 	refused("another role")
 	if log.leo != 2 {
 		t.Errorf("log end %d, want 2", log.leo)
+	}
+}
+
+// A partition that moves to another fetcher can get two responses for one position. The log may have been truncated
+// after the first, and have reached the same offset again with the leader's records.
+func TestLateDivergenceKeepsTheRecordsThatReplacedTheDivergedOnes(t *testing.T) {
+	log, events := &fakeLog{leo: 5, epochs: []protocol.LeaderEpoch{1}, starts: []int64{0}}, &recordedEvents{}
+	p := following(log, events)
+	diverged := position(t, p)
+	if err := p.Truncate(diverged, 1, 4); err != nil {
+		t.Fatal(err)
+	}
+	committed := batch.Batch(records(1))
+	committed.SetBaseOffset(4)
+	committed.SetLeaderEpoch(3)
+	if err := p.AppendAsFollower(position(t, p), committed, 5, 0); err != nil {
+		t.Fatal(err)
+	}
+	wantError(t, "the second response", p.Truncate(diverged, 1, 4), errStalePosition)
+	if log.leo != 5 || len(events.lostAt) > 0 {
+		t.Errorf("log end %d, lost %v", log.leo, events.lostAt)
 	}
 }
 
