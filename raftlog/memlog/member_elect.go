@@ -18,7 +18,14 @@ func (m *Member) Term() uint64 {
 
 // Elect starts an election in a new term, and reports whether this member won. Each reached voter
 // votes once per term, and only for a candidate whose log is at least as up to date as its own.
+// A member that does not run starts no election.
 func (m *Member) Elect(reached ...*Member) bool {
+	m.mu.Lock()
+	isRunning := m.running
+	m.mu.Unlock()
+	if !isRunning {
+		return false
+	}
 	m.disk.mu.Lock()
 	m.disk.term++
 	term := m.disk.term

@@ -178,3 +178,14 @@ func TestMembers(t *testing.T) {
 		}
 	})
 }
+
+// A single voter that won before its Run would never apply its first entry, because no replication follows.
+func TestMemberStartsNoElectionBeforeItRuns(t *testing.T) {
+	m := memlog.NewMember(memlog.Config{
+		StateMachine: &list{},
+		FirstEntry:   func(protocol.ControllerEpoch) []byte { return []byte("first") },
+	}, 1)
+	if m.Elect() || m.Leads() {
+		t.Error("the member leads")
+	}
+}
