@@ -238,10 +238,10 @@ func (p *Partition) updateFollower(req FetchRequest, epoch protocol.LeaderEpoch,
 		if f.leo == unknownLEO {
 			p.events.firstFetch(p, f.id, epoch)
 		}
-		if req.Offset < f.leo {
+		if req.Offset < f.leo || req.LogStartOffset < f.start {
 			// This may be a late fetch from the follower's previous fetcher. The fetch session of
 			// the current fetcher treats the partition as idle, so wake it to report the follower's
-			// offset again.
+			// offsets again.
 			p.waiters.wakeWatches()
 		}
 		now := time.Now()

@@ -171,3 +171,22 @@ func TestLateFetchOfAPreviousSessionWakesTheWatch(t *testing.T) {
 		t.Errorf("the high watermark is %d", sent.HighWatermark)
 	}
 }
+
+func TestLateFetchWithAnOlderLogStartWakesTheWatch(t *testing.T) {
+	w := watching(t, 1, 2)
+	mustAppend(t, w.Partition, 5)
+	w.fetch(2, 5)
+	if _, err := w.DeleteRecords(3); err != nil {
+		t.Fatal(err)
+	}
+	current := fetchBy(2, 5)
+	current.LogStartOffset = 3
+	sent, err := w.Fetch(current)
+	if err != nil || !w.watch.Begin(w.watcher, w.Partition, current, sent) {
+		t.Fatalf("the follower cannot watch after the deletion: %v", err)
+	}
+	w.fetch(2, 5)
+	if !w.woken() {
+		t.Fatal("the session does not report its log start offset again, so DeleteRecords waits")
+	}
+}
