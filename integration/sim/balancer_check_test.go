@@ -213,7 +213,10 @@ func (c *checks) checkMoveStep(s partitionStep, img *metadata.Image) {
 			c.w.failf("the balancer touches a partition without a clean leader: %s", s)
 		case m == nil && clusterstate.IsReassigning(s.after):
 			m = &automaticMove{inSyncAtStart: len(s.before.ISR), isRelief: strings.Contains(s.cause, "short of space")}
-			b.started = append(b.started, startedMove{s, isOffline(img, s.before, s.after.RemovingReplicas[0])})
+			replaced := s.after.RemovingReplicas[0]
+			// A broker can return while the request for its repair waits for a commit.
+			hasJustReturned := strings.Contains(s.cause, " down for ") && !b.failed[replicaKey{s.key, replaced}].IsZero()
+			b.started = append(b.started, startedMove{s, isOffline(img, s.before, replaced) || hasJustReturned})
 			b.inProgress[s.key], b.events = m, append(b.events, moveEvent{replicas: s.after.Replicas})
 		case m != nil && !slices.Equal(removedBy(s), s.before.AddingReplicas):
 			c.addMoves(convertedMoves, 1)
