@@ -389,9 +389,9 @@ func (s *tiers) unsettled() string {
 			for name := range m.Names() {
 				needed[prefix+name] = true
 			}
-			// A leader can end between its claim and its commit. Only a later commit removes that empty object, and a
-			// leader without a segment to upload commits nothing.
-			for epoch := m.ID.Epoch; epoch <= max(m.ID.Epoch, p.LeaderEpoch-1); epoch++ {
+			// A leader can end, or tiering can be turned off, between a claim and its commit. Only a later commit removes
+			// that empty object, and a leader without a segment to upload commits nothing.
+			for epoch := m.ID.Epoch; epoch <= max(m.ID.Epoch, p.LeaderEpoch); epoch++ {
 				for _, o := range s.list(fmt.Sprintf("%swriters/%d.", prefix, epoch)) {
 					needed[o.Key] = true
 				}
