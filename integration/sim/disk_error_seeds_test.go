@@ -127,17 +127,17 @@ func (r *diskErrorRun) restartFailedBrokers() {
 }
 
 // giveUpExpiredRecords follows the advice for records that are neither on their leader nor in the bucket. On a full
-// volume, retention removes segments before it can save the log start offset. After a crash in between, a tiered log
-// cannot tell expired records that were never uploaded from records whose manifest is lost, and asks an operator.
+// volume, a log removes expired or deleted segments before it can save its start offset. After a crash in between, a
+// tiered log cannot tell such records that were never uploaded from records whose manifest is lost, and asks an operator.
 func (r *diskErrorRun) giveUpExpiredRecords() {
 	for topic := range r.check.newestImage().Topics() {
 		for p := range topic.Partitions() {
-			if !trimmed(topic.Name) || p.Leader < 0 || !r.node(p.Leader).hadNoRoomForStarts {
+			if !r.tiered(topic.Name) || p.Leader < 0 || !r.node(p.Leader).hadNoRoomForStarts {
 				continue
 			}
 			log, k := r.check.log(p.Leader, topic, p.ID), key{topic.ID, p.ID}
 			if log != nil && max(log.LogStartOffset(), r.tiers.manifest(k).End) < log.LocalLogStartOffset() {
-				r.tiers.checkStart(k, topic.Name, log.LocalLogStartOffset()) // The records must have expired.
+				r.tiers.checkStart(k, topic.Name, log.LocalLogStartOffset()) // The records must be expired or deleted.
 				r.tiers.deleteRecordsBelow(target{topic: topic, partition: p}, log.LocalLogStartOffset())
 			}
 		}
