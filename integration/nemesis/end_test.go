@@ -147,23 +147,27 @@ func (w *world) topics() {
 		req := kmsg.NewPtrMetadataRequest()
 		req.Topics = nil // all of them
 		var wrong []string
-		w.Await(fmt.Sprintf("broker %d to know all topics", id), func() bool {
+		isRight := check.Poll(w.T, w.Patience, w.Pause, func() bool {
 			resp, err := w.Client.Broker(int(id)).Request(w.Within(), req)
 			if err != nil {
+				wrong = []string{err.Error()}
 				return false
 			}
-			known := make(map[string]bool)
+			codes := make(map[string]protocol.Error)
 			for _, t := range resp.(*kmsg.MetadataResponse).Topics {
-				known[*t.Topic] = protocol.Error(t.ErrorCode) == protocol.None
+				codes[*t.Topic] = protocol.Error(t.ErrorCode)
 			}
-			wrong = wrong[:0]
+			wrong = nil
 			for name, made := range w.load.admin.made {
-				if known[name] != made {
-					wrong = append(wrong, name)
+				if code, isListed := codes[name]; (isListed && code == protocol.None) != made {
+					wrong = append(wrong, fmt.Sprintf("%s: must exist %t, listed %t, %v", name, made, isListed, code))
 				}
 			}
 			return len(wrong) == 0
 		})
+		if !isRight {
+			w.T.Fatalf("after %v, broker %d does not know the topics: %q", w.Patience, id, wrong)
+		}
 	}
 	w.T.Logf("%d topics were created or deleted", len(w.load.admin.made))
 }
