@@ -10,9 +10,10 @@
 //
 // A fetcher handles a share of one leader's partitions (num.replica.fetchers). The
 // leader responds with records, with the epoch and offset at which the logs diverge
-// (KIP-595), or with an error, which puts the partition into backoff. The replica
-// ignores a response from before a change of its epoch or role. Lasting errors are
-// logged and exported, and can cause a reconnect (stalls.go). A throttled partition is
+// (KIP-595), or with an error, which puts the partition into backoff. A fetcher discards
+// the response for a partition that has left it, and the replica ignores a response from
+// before a change of its position. Lasting errors are logged and exported, and can cause
+// a reconnect (stalls.go). A throttled partition is
 // left out of fetches until its rate allows more. Replicas in flush mode (flush.messages=1) and
 // replicas that copy a backlog have separate fetchers (lanes.go). A partition that is behind gets
 // larger responses (sizes.go).

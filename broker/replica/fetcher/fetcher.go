@@ -137,6 +137,14 @@ func (f *fetcher) remove(p *replica.Partition) int {
 	return len(f.entries)
 }
 
+// hasLeft reports whether a partition has been removed from this fetcher. A response for that partition must be
+// discarded: it may be a former leader's, and another fetcher may be changing the same log.
+func (f *fetcher) hasLeft(k key) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.entries[k] == nil
+}
+
 // enqueueLocked schedules a read of the entry's position before the next fetch.
 func (f *fetcher) enqueueLocked(e *entry) {
 	if !e.queued {

@@ -44,7 +44,7 @@ func (f *fetcher) confirmStarts(targets []target) ([]target, error) {
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			if w, ok := asked[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; ok {
+			if w, ok := asked[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; ok && !f.hasLeft(w.key) {
 				f.confirmStart(w, p)
 			}
 		}

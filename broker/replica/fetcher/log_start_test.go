@@ -2,6 +2,7 @@ package fetcher
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,10 +14,12 @@ import (
 	"github.com/klamm/klamm/storage"
 )
 
-func TestIdlePartitionComparesItsStartWhenTieringEnds(t *testing.T) {
+// runAtTheEndOfTiering runs a test with an idle replica that has released offsets 0 and 1. Its fetcher is waiting
+// for the leader's local log start offset.
+func runAtTheEndOfTiering(t *testing.T, do func(w *world, log storage.StartControl)) {
 	config := storage.DefaultLogConfig()
 	config.Tiered, config.SegmentBytes = true, 100
-	runWith(t, 1, config, func(w *world) {
+	runWith(t, 2, config, func(w *world) {
 		for offset := int64(0); offset < 4; offset += 2 {
 			w.fetch(t)
 			w.responses <- response(9, func(p *kmsg.FetchResponseTopicPartition) {
@@ -36,13 +39,30 @@ func TestIdlePartitionComparesItsStartWhenTieringEnds(t *testing.T) {
 		if req, ok := next.(*kmsg.ListOffsetsRequest); !ok || req.Topics[0].Partitions[0].Timestamp != replica.EarliestLocal {
 			t.Fatalf("the next request is %+v, want a ListOffsets for the leader's local log start offset", next)
 		}
+		do(w, p.TierState().Log.StartControl())
+	})
+}
 
+func TestIdlePartitionComparesItsStartWhenTieringEnds(t *testing.T) {
+	runAtTheEndOfTiering(t, func(w *world, log storage.StartControl) {
 		// The leader still has the records that this replica has released, so it must fetch them again.
 		w.responses <- listedOffset(0, protocol.ErrNotLeaderForPartition)
 		w.wantListOffsets(t, replica.EarliestLocal)
 		w.responses <- listedOffset(0, protocol.None)
 		w.fetch(t)
-		if start, pending := p.TierState().Log.StartControl().Decided(); start != 0 || pending != storage.StartConfirmed {
+		if start, pending := log.Decided(); start != 0 || pending != storage.StartConfirmed {
+			t.Errorf("the decided start is %d, and awaits the comparison %v", start, pending)
+		}
+	})
+}
+
+func TestResponseOfAFormerLeaderConfirmsNoStart(t *testing.T) {
+	runAtTheEndOfTiering(t, func(w *world, log storage.StartControl) {
+		left, _ := w.manager.Partition(topicID, 0)
+		w.pool.Update(nil, []*replica.Partition{left})
+		w.responses <- listedOffset(2, protocol.None)
+		synctest.Wait()
+		if start, pending := log.Decided(); pending != storage.CompareWithLeaderLocalStart {
 			t.Errorf("the decided start is %d, and awaits the comparison %v", start, pending)
 		}
 	})

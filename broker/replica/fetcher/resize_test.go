@@ -4,6 +4,10 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/broker/replica"
 )
 
 // After a resize, exactly one fetcher has each partition.
@@ -52,5 +56,24 @@ func TestResize(t *testing.T) {
 				return
 			}
 		}
+	})
+}
+
+func TestFetcherDiscardsTheResponseForAPartitionThatHasLeft(t *testing.T) {
+	run(t, 2, func(w *world) {
+		w.fetch(t)
+		left, _ := w.manager.Partition(topicID, 0)
+		w.pool.Update(nil, []*replica.Partition{left})
+		twoRecords := func(id int32) func(*kmsg.FetchResponseTopicPartition) {
+			return func(p *kmsg.FetchResponseTopicPartition) {
+				p.Partition, p.RecordBatches, p.HighWatermark = id, records(t, 0, 2), 2
+			}
+		}
+		w.responses <- response(9, twoRecords(0), twoRecords(1))
+		if next := w.fetch(t); len(next.ForgottenTopics) != 1 {
+			t.Errorf("the session keeps the partition: %+v", next)
+		}
+		w.wantEnd(t, 0, 0, 0)
+		w.wantEnd(t, 1, 2, 2)
 	})
 }

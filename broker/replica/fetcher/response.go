@@ -28,6 +28,9 @@ func (f *fetcher) handleResponse(resp *kmsg.FetchResponse, requested map[key]*en
 			if e == nil {
 				return fmt.Errorf("response contains partition %d of topic %x, which was not requested", p.Partition, t.TopicID)
 			}
+			if f.hasLeft(e.key) {
+				continue
+			}
 			w, logStart := target{e, e.at}, p.LogStartOffset
 			switch protocol.Error(p.ErrorCode) {
 			case protocol.ErrOffsetOutOfRange:
