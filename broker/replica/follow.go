@@ -59,7 +59,8 @@ func (p *Partition) positionLocked() (at Position, ok bool) {
 	}, true
 }
 
-// lastEpochLocked returns the leader epoch in which the log ends, or −1.
+// lastEpochLocked returns the leader epoch in which the log ends, or −1. A program's own Log may return any
+// epoch if it has none.
 func (p *Partition) lastEpochLocked() protocol.LeaderEpoch {
 	if epoch, ok := p.log.LatestEpoch(); ok {
 		return epoch
@@ -71,7 +72,7 @@ func (p *Partition) lastEpochLocked() protocol.LeaderEpoch {
 var errStalePosition = fmt.Errorf("the replica changed after the fetch was sent: %w", protocol.ErrFencedLeaderEpoch)
 
 // checkPositionLocked returns an error if a response for that position is stale. A late response
-// from an earlier leader must not change the log. Neither must a late response to a previous fetcher:
+// from an earlier leader must not change the log. Neither must a job that a previous fetcher has started:
 // the log may have been truncated since, and have reached the same offset in another epoch.
 func (p *Partition) checkPositionLocked(at Position) error {
 	moved := p.role != roleFollower || p.state.LeaderEpoch != at.LeaderEpoch
