@@ -50,8 +50,9 @@ type eviction struct {
 	isAway bool
 	// isUnreachable is set if any evidence since the last relapse was of that kind.
 	isUnreachable bool
-	// wasInForce is set once that evidence has evicted the running broker. Evidence with a common cause evicts nobody.
-	wasInForce bool
+	// wasEvictedAsUnreachable is set once the running broker has been evicted because its peers cannot reach it. It
+	// stays unset while the evidence has a common cause, which evicts nobody.
+	wasEvictedAsUnreachable bool
 }
 
 func (e *eviction) lasts(now time.Time) bool { return now.Sub(e.lastEvidence) < holds[e.hold] }
@@ -69,7 +70,7 @@ func (all *evictions) accuse(id protocol.NodeID, f fault, cause string, now time
 		e = new(eviction)
 		all.of[id] = e
 	} else if !e.isAway && !e.lasts(now) {
-		e.hold, e.isUnreachable, e.wasInForce = min(e.hold+1, len(holds)-1), false, false
+		e.hold, e.isUnreachable, e.wasEvictedAsUnreachable = min(e.hold+1, len(holds)-1), false, false
 	}
 	e.cause, e.hold, e.lastEvidence, e.isAway = cause, max(e.hold, int(f)), now, f == silent
 	e.isUnreachable = e.isUnreachable || f == unreachable
@@ -92,7 +93,7 @@ func (all *evictions) isUnreachable(id protocol.NodeID, at time.Time) bool {
 // was evicted as unreachable stays evicted, and its peers get the time to report the new process.
 func (all *evictions) restarted(id protocol.NodeID, lastHeard time.Time) {
 	e := all.of[id]
-	if all.isUnreachable(id, lastHeard) && e.wasInForce {
+	if all.isUnreachable(id, lastHeard) && e.wasEvictedAsUnreachable {
 		e.hold, e.isAway = max(e.hold, int(unreachable)+1), true
 		return
 	}
@@ -128,7 +129,7 @@ func (all *evictions) update(img *metadata.Image, sessions map[protocol.NodeID]*
 	})
 	for _, id := range evicted {
 		if e := all.of[id]; e.isUnreachable && !e.isAway {
-			e.wasInForce = true
+			e.wasEvictedAsUnreachable = true
 		}
 	}
 	// A silent broker is evicted even without a hold, and whatever the evidence against the others.
