@@ -127,6 +127,9 @@ func (v *watcher) Publish(delta *metadata.Delta, img *metadata.Image) {
 	if img.Offset() > c.newest.Offset() {
 		c.comesBack(c.newest, img)
 		c.newest = img
+		if c.w.mix.tiered {
+			c.w.tiers.noteUntiered(img)
+		}
 		c.fencedLead(img)
 	}
 }

@@ -62,6 +62,8 @@ type tieredPartition struct {
 	deletable int64
 	// start is the highest log start offset that was seen.
 	start int64
+	// untieredIn has the leader epochs during which the topic's tiering was off.
+	untieredIn map[protocol.LeaderEpoch]bool
 }
 
 func newTiers(w *world) *tiers {
@@ -75,7 +77,7 @@ func newTiers(w *world) *tiers {
 
 func (s *tiers) of(k key) *tieredPartition {
 	if s.partitions[k] == nil {
-		s.partitions[k] = &tieredPartition{}
+		s.partitions[k] = &tieredPartition{untieredIn: map[protocol.LeaderEpoch]bool{}}
 	}
 	return s.partitions[k]
 }
@@ -90,6 +92,19 @@ func (s *tiers) permitDeletion(k key, below int64) {
 	s.w.check.mu.Lock()
 	defer s.w.check.mu.Unlock()
 	s.of(k).deletable = max(s.of(k).deletable, below)
+}
+
+// noteUntiered records the leader epochs of the topics whose tiering is off. The caller holds checks.mu.
+func (s *tiers) noteUntiered(img *metadata.Image) {
+	for topic := range img.Topics() {
+		resource := metadata.Resource{Type: metadata.ResourceTopic, Name: topic.Name}
+		if enabled, _ := img.Config(resource, "remote.storage.enable"); enabled != "false" {
+			continue
+		}
+		for p := range topic.Partitions() {
+			s.of(key{topic.ID, p.ID}).untieredIn[p.LeaderEpoch] = true
+		}
+	}
 }
 
 // noteDeletions finds the deletions that running brokers have applied since the last step.
@@ -391,7 +406,11 @@ func (s *tiers) unsettled() string {
 			}
 			// A leader can end, or tiering can be turned off, between a claim and its commit. Only a later commit removes
 			// that empty object, and a leader without a segment to upload commits nothing.
-			for epoch := m.ID.Epoch; epoch <= max(m.ID.Epoch, p.LeaderEpoch); epoch++ {
+			lastAbandoned := p.LeaderEpoch - 1
+			if s.of(k).untieredIn[p.LeaderEpoch] {
+				lastAbandoned = p.LeaderEpoch
+			}
+			for epoch := m.ID.Epoch; epoch <= max(m.ID.Epoch, lastAbandoned); epoch++ {
 				for _, o := range s.list(fmt.Sprintf("%swriters/%d.", prefix, epoch)) {
 					needed[o.Key] = true
 				}
