@@ -90,7 +90,7 @@ func (r *diskErrorRun) run() {
 	r.load.stop()
 	r.heal()
 	r.after(time.Minute, "", r.restoreTornTopicIDs)
-	r.after(time.Minute, "", r.giveUpExpiredRecords)
+	r.after(time.Minute, "", r.giveUpRemovedRecords)
 	r.awaitRepairedFiles()
 	r.checkHealed()
 	if r.failure() == "" {
@@ -126,13 +126,13 @@ func (r *diskErrorRun) restartFailedBrokers() {
 	r.after(r.between(50*time.Millisecond, time.Second), "", r.restartFailedBrokers)
 }
 
-// giveUpExpiredRecords follows the advice for records that are neither on their leader nor in the bucket. On a full
+// giveUpRemovedRecords follows the advice for records that are neither on their leader nor in the bucket. On a full
 // volume, a log removes expired or deleted segments before it can save its start offset. After a crash in between, a
 // tiered log cannot tell such records that were never uploaded from records whose manifest is lost, and asks an operator.
-func (r *diskErrorRun) giveUpExpiredRecords() {
+func (r *diskErrorRun) giveUpRemovedRecords() {
 	for topic := range r.check.newestImage().Topics() {
 		for p := range topic.Partitions() {
-			if !r.tiered(topic.Name) || p.Leader < 0 || !r.node(p.Leader).hadNoRoomForStarts {
+			if !r.tiered(topic.Name) || p.Leader < 0 || r.node(p.Leader).noRoomForStartsAt.IsZero() {
 				continue
 			}
 			log, k := r.check.log(p.Leader, topic, p.ID), key{topic.ID, p.ID}

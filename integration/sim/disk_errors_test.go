@@ -96,7 +96,7 @@ func (e *errorInjector) maybeFail(l *life, op vfs.Op) error {
 		e.awaitRetry()
 	}
 	if errno == syscall.ENOSPC && strings.Contains(filepath.Base(op.Path), "log-start") {
-		l.n.hadNoRoomForStarts = true
+		l.n.noRoomForStartsAt = time.Now()
 	}
 	e.w.check.diskErrors++
 	e.w.tracef("node %d fails to %s %s: %v, in %s", l.n.id, op.Kind, op.Path, errno, describeCallers(sites))

@@ -19,17 +19,18 @@ type scanned struct {
 	committedEpoch protocol.LeaderEpoch
 }
 
-// refetchesBelow returns the end of the first records that a follower lists as missing, as far as they may be deleted.
-// A follower fetches such records again if a new leader has not learned of their deletion.
-func (c *checks) refetchesBelow(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) int64 {
+// excusedBelow returns the end of the first records that a replica lists as missing, as far as they may be deleted or
+// expired. A follower lists such records if a new leader has not learned of their deletion, and fetches them again.
+func (c *checks) excusedBelow(l *life, topic *metadata.Topic, p *metadata.Partition, log *storage.Log) int64 {
 	from, to := log.MissingStart()
 	if damage := log.Damage(); c.w.tiered(topic.Name) && len(damage) > 0 && damage[0].From <= log.LocalLogStartOffset() {
 		from, to = damage[0].From, damage[0].To // MissingStart is empty for a tiered log.
 	}
 	// On a full volume, retention removes segments before it can save the log start offset. After a crash in between,
-	// even a leader lists them as missing.
-	if from < to && trimmed(topic.Name) && l.n.hadNoRoomForStarts {
-		c.w.tiers.checkStart(key{topic.ID, p.ID}, topic.Name, to) // The records must have expired.
+	// even a leader lists them as missing. That explains only records that existed when the space was refused.
+	k := key{topic.ID, p.ID}
+	if from < to && trimmed(topic.Name) && c.w.tiers.timestampOf(k, to-1).Before(l.n.noRoomForStartsAt) {
+		c.w.tiers.checkStart(k, topic.Name, to) // The records must have expired.
 		return to
 	}
 	if from < to && l.n.id != p.Leader {
@@ -67,7 +68,7 @@ func (c *checks) inEpochs(l *life, topic *metadata.Topic, p *metadata.Partition,
 		return
 	}
 	at := l.scanned[log]
-	start, leo := max(log.LocalLogStartOffset(), c.refetchesBelow(l, topic, p, log)), log.LEO()
+	start, leo := max(log.LocalLogStartOffset(), c.excusedBelow(l, topic, p, log)), log.LEO()
 	if at.to > leo || at.to <= start && !safe(topic.Name) || at.to > start && log.EpochFor(at.to-1) != at.epoch {
 		at = scanned{} // it was cut back, and has grown again perhaps
 	}

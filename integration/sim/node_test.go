@@ -61,8 +61,8 @@ type node struct {
 	injector *errorInjector
 	// badSectorDirs has the logs in which the injector has made a sector unreadable since the last complete start.
 	badSectorDirs []string
-	// hadNoRoomForStarts is set once the injector has refused the space for a checkpoint of the log start offsets.
-	hadNoRoomForStarts bool
+	// noRoomForStartsAt is when the injector last refused the space for a checkpoint of the log start offsets, or zero.
+	noRoomForStartsAt time.Time
 	// lastRefusingLife is the number of the latest life that has seen an injected error or reportedFree, or 0.
 	lastRefusingLife int64
 	// lastFullLife is the number of the latest life that has found no room for producers on its volume, or 0.

@@ -177,7 +177,7 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 		c.w.failf("invariant 3: at node %d the high watermark of %s-%d goes back from %d to %d", l.n.id, topic.Name, partition, from, highWatermark)
 	}
 	l.agreed[r] = highWatermark
-	start := max(log.LogStartOffset(), c.refetchesBelow(l, topic, p, log))
+	start := max(log.LogStartOffset(), c.excusedBelow(l, topic, p, log))
 	from = max(from, min(start, c.deletedTo[k]))
 	if c.w.tiered(topic.Name) {
 		from = max(from, start, log.LocalLogStartOffset()) // tiers.step checks the rest

@@ -183,7 +183,12 @@ func (s *tiers) mayBeGone(k key, topic string, offset int64) bool {
 	case topic == trimmedBySize:
 		return (s.writtenTo(k.partition)-offset)*maxBatchBytes >= retentionBytes
 	}
-	return topic == trimmedByAge && time.Since(s.timestamps[s.w.check.seen[k][offset]]) >= retentionTime
+	return topic == trimmedByAge && time.Since(s.timestampOf(k, offset)) >= retentionTime
+}
+
+// timestampOf returns the timestamp of a record, or zero if no check has seen that offset.
+func (s *tiers) timestampOf(k key, offset int64) time.Time {
+	return s.timestamps[s.w.check.seen[k][offset]]
 }
 
 func (s *tiers) checkStart(k key, topic string, start int64) {
