@@ -63,6 +63,8 @@ type balancing struct {
 	inProgress map[key]*automaticMove
 	// fenced is since when each broker has been fenced or unregistered.
 	fenced map[protocol.NodeID]time.Time
+	// returned is when each broker was last unfenced.
+	returned map[protocol.NodeID]time.Time
 	// failed is when each replica first went down after it was last in sync. The controller can enforce
 	// no more than that, because a return that leaves the ISR alone does not change the partition epoch.
 	failed map[replicaKey]time.Time
@@ -192,7 +194,29 @@ func (b *balancing) timeOutages(img *metadata.Image) {
 			}
 		}
 	}
+	if b.returned == nil {
+		b.returned = map[protocol.NodeID]time.Time{}
+	}
+	for id := range b.fenced {
+		if fenced[id].IsZero() {
+			b.returned[id] = time.Now()
+		}
+	}
 	b.fenced, b.failed = fenced, failed
+}
+
+// balancerRequestTimeout is how long the balancer's request for a move may wait for the controller.
+const balancerRequestTimeout = 10 * time.Second
+
+// isRepair reports whether a new move replaces a replica that was offline when the balancer asked for the move.
+func (b *balancing) isRepair(s partitionStep, img *metadata.Image) bool {
+	replaced := s.after.RemovingReplicas[0]
+	if isOffline(img, s.before, replaced) {
+		return true
+	}
+	// The broker can be unfenced while the request waits for a commit, even in the same batch.
+	hasJustReturned := !b.fenced[replaced].IsZero() || time.Since(b.returned[replaced]) < balancerRequestTimeout
+	return hasJustReturned && strings.Contains(s.cause, " down for ")
 }
 
 // earliest ignores zero times.
@@ -213,10 +237,7 @@ func (c *checks) checkMoveStep(s partitionStep, img *metadata.Image) {
 			c.w.failf("the balancer touches a partition without a clean leader: %s", s)
 		case m == nil && clusterstate.IsReassigning(s.after):
 			m = &automaticMove{inSyncAtStart: len(s.before.ISR), isRelief: strings.Contains(s.cause, "short of space")}
-			replaced := s.after.RemovingReplicas[0]
-			// A broker can return while the request for its repair waits for a commit.
-			hasJustReturned := strings.Contains(s.cause, " down for ") && !b.failed[replicaKey{s.key, replaced}].IsZero()
-			b.started = append(b.started, startedMove{s, isOffline(img, s.before, replaced) || hasJustReturned})
+			b.started = append(b.started, startedMove{s, b.isRepair(s, img)})
 			b.inProgress[s.key], b.events = m, append(b.events, moveEvent{replicas: s.after.Replicas})
 		case m != nil && !slices.Equal(removedBy(s), s.before.AddingReplicas):
 			c.addMoves(convertedMoves, 1)
