@@ -457,6 +457,9 @@ func (c *Conn) fail(err error) {
 		return
 	}
 	c.err = err
+	if len(c.calls) > 0 {
+		discardUnsent(c.netConn)
+	}
 	_ = c.netConn.Close()
 	if c.stall.timer != nil {
 		c.stall.timer.Stop()
@@ -467,5 +470,16 @@ func (c *Conn) fail(err error) {
 	for id, call := range c.calls {
 		delete(c.calls, id)
 		call.done <- err
+	}
+}
+
+// discardUnsent makes Close reset a TCP connection. After an ordinary Close, the kernel keeps retransmitting a request
+// for minutes. The peer could then execute it long after the caller has repeated it and has made further changes.
+func discardUnsent(nc net.Conn) {
+	if encrypted, ok := nc.(*tlsconn.Conn); ok {
+		nc = encrypted.Socket()
+	}
+	if tcp, ok := nc.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // A socket that has failed sends nothing anyway.
 	}
 }

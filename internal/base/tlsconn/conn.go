@@ -77,6 +77,9 @@ func (c *Conn) WriteBuffers(buffers ...[]byte) error {
 	return c.socket.uncork()
 }
 
+// Socket returns the connection that was passed to New. Use it only to set options.
+func (c *Conn) Socket() net.Conn { return c.socket.Conn }
+
 // Close closes the connection. Unlike tls.Conn, it does not wait for a peer that has
 // stopped reading.
 func (c *Conn) Close() error {
