@@ -106,6 +106,7 @@ func Dial(ctx context.Context, addr string, cfg Config) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	setLinger(c.netConn, closeWithReset) // also if the process is killed
 	if err := c.negotiate(ctx); err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("handshake with %s: %w", addr, err)
@@ -457,8 +458,8 @@ func (c *Conn) fail(err error) {
 		return
 	}
 	c.err = err
-	if len(c.calls) > 0 {
-		discardUnsent(c.netConn)
+	if len(c.calls) == 0 {
+		setLinger(c.netConn, closeNormally)
 	}
 	_ = c.netConn.Close()
 	if c.stall.timer != nil {
@@ -473,13 +474,19 @@ func (c *Conn) fail(err error) {
 	}
 }
 
-// discardUnsent makes Close reset a TCP connection. After an ordinary Close, the kernel keeps retransmitting a request
-// for minutes. The peer could then execute it long after the caller has repeated it and has made further changes.
-func discardUnsent(nc net.Conn) {
+// Values of SO_LINGER. After a normal close, the kernel keeps retransmitting a request for minutes. The peer could
+// then execute it long after the caller has repeated it and has made further changes. A reset drops that request.
+const (
+	closeNormally  = -1
+	closeWithReset = 0
+)
+
+// setLinger decides how a TCP connection ends. It ignores other connections.
+func setLinger(nc net.Conn, seconds int) {
 	if encrypted, ok := nc.(*tlsconn.Conn); ok {
 		nc = encrypted.Socket()
 	}
 	if tcp, ok := nc.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // A socket that has failed sends nothing anyway.
+		_ = tcp.SetLinger(seconds) // A socket that has failed sends nothing anyway.
 	}
 }

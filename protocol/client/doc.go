@@ -18,8 +18,8 @@
 // whose context ends is abandoned and the connection stays usable. After a partial
 // write, an unreadable response or a stall, every request returns that error. With
 // Config.Serial there is no goroutine, and the end of a request's context closes the
-// connection. A connection that ends with an unanswered request is reset, so that the
-// kernel does not deliver that request later.
+// connection. A connection that ends with an unanswered request or with its process is reset,
+// so that the kernel does not deliver a request later. The peer or a proxy may have it already.
 //
 // Start reading at conn.go.
 package client

@@ -67,6 +67,27 @@ func (r *relay) forward(to, from net.Conn) error {
 	}
 }
 
+// The kernel closes the sockets of a killed process without a call of Conn.Close.
+func TestSocketThatIsClosedDirectlyIsReset(t *testing.T) {
+	r := startRelay(t, serve(t))
+	var socket net.Conn
+	conn, err := client.Dial(t.Context(), r.addr, client.Config{
+		Serial: true, // No goroutine reads, so nothing notices the end of the socket.
+		Dial: func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
+			socket, err = new(net.Dialer).DialContext(ctx, network, addr)
+			return socket, err
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = socket.Close()
+	if err := <-r.ended; !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the peer reads %v, want a reset", err)
+	}
+}
+
 // Only a reset makes the kernel drop a request that it has not delivered yet.
 func TestConnectionIsResetOnlyIfARequestIsUnanswered(t *testing.T) {
 	secured, with, _ := serveSecured(t, 0)
