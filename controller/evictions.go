@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -38,6 +39,9 @@ const (
 // evictions holds the evidence against brokers. The zero value has none.
 type evictions struct {
 	of map[protocol.NodeID]*eviction
+	// forgotten has the time of the last evidence against each unreachable broker that has restarted without an
+	// eviction. While that evidence is fresh, it still shows that the evidence against others has a common cause.
+	forgotten map[protocol.NodeID]time.Time
 	// current are the evictions in force. Its slices are sorted, and are replaced but never modified.
 	current liveness.Evictions
 }
@@ -93,9 +97,15 @@ func (all *evictions) isUnreachable(id protocol.NodeID, at time.Time) bool {
 // was evicted as unreachable stays evicted, and its peers get the time to report the new process.
 func (all *evictions) restarted(id protocol.NodeID, lastHeard time.Time) {
 	e := all.of[id]
-	if all.isUnreachable(id, lastHeard) && e.wasEvictedAsUnreachable {
-		e.hold, e.isAway = max(e.hold, int(unreachable)+1), true
-		return
+	if all.isUnreachable(id, lastHeard) {
+		if e.wasEvictedAsUnreachable {
+			e.hold, e.isAway = max(e.hold, int(unreachable)+1), true
+			return
+		}
+		if all.forgotten == nil {
+			all.forgotten = make(map[protocol.NodeID]time.Time)
+		}
+		all.forgotten[id] = e.lastEvidence
 	}
 	delete(all.of, id)
 	all.current.Evicted = clusterstate.Without(all.current.Evicted, id)
@@ -117,8 +127,11 @@ func (all *evictions) update(img *metadata.Image, sessions map[protocol.NodeID]*
 			}
 		}
 	}
+	maps.DeleteFunc(all.forgotten, func(id protocol.NodeID, lastEvidence time.Time) bool {
+		return now.Sub(lastEvidence) >= freshFor || slices.Contains(lasting, id)
+	})
 	var evicted []protocol.NodeID
-	if most := max(1, len(sessions)/3); len(lasting) <= most {
+	if most := max(1, len(sessions)/3) - len(all.forgotten); len(lasting) <= most {
 		evicted = lasting
 	} else if len(fresh) <= most {
 		evicted = fresh
