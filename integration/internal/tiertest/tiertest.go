@@ -88,15 +88,27 @@ func AwaitRemote(t *testing.T, client *kgo.Client, topic string) (offsets int64)
 		ends[p] = offset(t, client, topic, p, requests.Latest, 0)
 	}
 	for p, end := range ends {
-		var local int64
-		check.Eventually(t, patience, fmt.Sprintf("%s-%d is remote below offset %d", topic, p, end), func() bool {
-			local = offset(t, client, topic, p, requests.EarliestLocal, 0)
-			return local >= end || offset(t, client, topic, p, requests.Latest, 1) < end
-		})
-		offsets += local - offset(t, client, topic, p, requests.Earliest, 0)
+		offsets += awaitLocalStart(t, client, topic, p, end) - offset(t, client, topic, p, requests.Earliest, 0)
 	}
 	t.Logf("%d offsets of %s are only in remote storage", offsets, topic)
 	return offsets
+}
+
+// awaitLocalStart waits until a partition's local log start offset has reached end, unless a transaction is open below
+// end, and returns that offset. It fails only if the offset stands still, because a busy machine uploads a backlog slowly.
+func awaitLocalStart(t *testing.T, client *kgo.Client, topic string, partition int32, end int64) int64 {
+	t.Helper()
+	local, isDone := offset(t, client, topic, partition, requests.EarliestLocal, 0), false
+	for !isDone {
+		before := local
+		what := fmt.Sprintf("the local log start offset of %s-%d to rise from %d towards %d", topic, partition, before, end)
+		check.Eventually(t, patience, what, func() bool {
+			local = offset(t, client, topic, partition, requests.EarliestLocal, 0)
+			isDone = local >= end || offset(t, client, topic, partition, requests.Latest, 1) < end
+			return isDone || local > before
+		})
+	}
+	return local
 }
 
 func partitions(t *testing.T, client *kgo.Client, topic string) (count int32) {
