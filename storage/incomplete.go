@@ -18,8 +18,11 @@ import (
 func (l *Log) Incomplete() bool { return l.incomplete.Load() }
 
 // MarkIncomplete durably sets Incomplete. After an error it is set in memory only, and the
-// caller should try again.
+// caller should try again. If the mark is durable already, MarkIncomplete does not wait for a flush.
 func (l *Log) MarkIncomplete() error {
+	if l.incompleteSaved.Load() {
+		return l.Err()
+	}
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
 	l.incomplete.Store(true)
@@ -49,7 +52,7 @@ func (l *Log) MarkComplete() error {
 			return err
 		}
 	}
-	l.incompleteSaved = false
+	l.incompleteSaved.Store(false)
 	err := sidefile.Incomplete.RemoveUnsynced(l.fs, l.path)
 	if err == nil {
 		err = l.fs.SyncDir(l.path)
@@ -68,13 +71,13 @@ func (l *Log) inheritIncomplete(source *Log) error {
 
 // saveIncomplete creates sidefile.Incomplete. The caller holds syncing or is opening the log.
 func (l *Log) saveIncomplete() error {
-	if l.incompleteSaved {
+	if l.incompleteSaved.Load() {
 		return nil
 	}
 	if err := l.createMark(sidefile.Incomplete); err != nil {
 		return fmt.Errorf("mark %s as incomplete: %w: %w", l.path, protocol.ErrKafkaStorageError, err)
 	}
-	l.incompleteSaved = true
+	l.incompleteSaved.Store(true)
 	return nil
 }
 
@@ -112,8 +115,9 @@ func (l *Log) foundIncompleteLocked(reason string) error {
 
 // checkLastSegmentLocked reads the mark, and sets it if the last segment's log file is gone.
 func (l *Log) checkLastSegmentLocked(entries []vfs.Entry) error {
-	l.incompleteSaved = sidefile.Incomplete.IsAmong(entries)
-	l.incomplete.Store(l.incompleteSaved)
+	isMarked := sidefile.Incomplete.IsAmong(entries)
+	l.incomplete.Store(isMarked)
+	l.incompleteSaved.Store(isMarked)
 	last := func(suffix string) int64 { return slices.Max(append(segment.Offsets(entries, suffix), -1)) }
 	if base := last(segment.LogSuffix); base < 0 || base < max(last(segment.IndexSuffix), last(segment.TimeIndexSuffix)) {
 		return l.foundIncompleteLocked("its last segment is missing")

@@ -41,6 +41,8 @@ type Log struct {
 	// incomplete is set if the log may have lost records at its end (incomplete.go). It changes
 	// under syncing.
 	incomplete atomic.Bool
+	// incompleteSaved is set while sidefile.Incomplete is durable. It changes under syncing.
+	incompleteSaved atomic.Bool
 	// offloaded is set while sidefile.Tiered exists. It changes under syncing (tiered.go).
 	offloaded atomic.Bool
 
@@ -56,8 +58,6 @@ type Log struct {
 	// parentSynced is set once the entry of the log's directory in its parent is durable. Guarded
 	// by syncing.
 	parentSynced bool
-	// incompleteSaved is set while sidefile.Incomplete is durable. Guarded by syncing.
-	incompleteSaved bool
 	// moveID is the content of sidefile.Move, or zero without that file. Guarded by the store's changing.
 	moveID protocol.UUID
 	// fileOnVolume is the last segment file that was found on the directory's volume. Guarded by
@@ -162,8 +162,11 @@ func (l *Log) unbegun() bool {
 
 // AssignTopicID sets the topic ID of a log that has none, which can happen after a crash right
 // after the log's creation. It returns protocol.ErrInconsistentTopicID if the log has a different
-// ID.
+// ID. If the log has this ID already, AssignTopicID does not wait for a flush, which can be long after a crash.
 func (l *Log) AssignTopicID(id protocol.UUID) error {
+	if l.TopicID() == id {
+		return l.Err()
+	}
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
 	l.mu.Lock()

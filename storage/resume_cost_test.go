@@ -121,6 +121,27 @@ func TestStartDoesNotWaitForTheSyncOfALongRecovery(t *testing.T) {
 	}
 }
 
+// A broker makes these calls for its first metadata, while the store syncs what a crash has left unsynced.
+func TestRecoveredLogTakesItsRoleDuringAFlush(t *testing.T) {
+	f := newFullLog(t)
+	check(t, f.MarkIncomplete())
+	f.restart()
+	f.syncing.Lock()
+	defer f.syncing.Unlock()
+	done := make(chan error, 1)
+	go func() {
+		_, err := f.store.Create(tp("t", 0), f.TopicID(), nil)
+		f.StartControl().Follow()
+		done <- errors.Join(err, f.MarkIncomplete(), f.StartControl().Lead(nil))
+	}()
+	select {
+	case err := <-done:
+		check(t, err)
+	case <-time.After(time.Minute):
+		t.Error("the calls wait for the flush")
+	}
+}
+
 func TestDirectoryReportsWhatACrashWouldScan(t *testing.T) {
 	f := newFullLog(t)
 	expect := func(want int64) {
