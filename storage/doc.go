@@ -36,8 +36,8 @@
 //
 // A Log has no goroutines. Store.Run flushes closed segments, takes resume points, writes checkpoints,
 // applies retention, scrubs, and removes deleted logs. Lock order: Store.changing, Store.creating,
-// Log.confirming or Log.auditing, Log.syncing, Dir.checkpoint, Store.mu, Log.mu. Log.mu is held during an
-// append's write, but not during the sync of an open log.
+// longFlush.running, Log.confirming or Log.auditing, Log.syncing, Dir.checkpoint, Store.mu, Log.mu. Log.mu is
+// held during an append's write, but not during the sync of an open log.
 //
 // Formats: batches of magic 2, and messages of magic 0 and 1, which are served and
 // replicated unchanged; N.log, N.index, N.timeindex, N.txnindex, N.snapshot (version 1),

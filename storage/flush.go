@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
@@ -19,9 +20,13 @@ type syncLock struct {
 	derived sync.Mutex
 	// records is enough to sync the active segment and to raise the recovery point within it.
 	records sync.Mutex
+	// waiting counts the calls of Lock that have not returned.
+	waiting atomic.Int32
 }
 
 func (s *syncLock) Lock() {
+	s.waiting.Add(1)
+	defer s.waiting.Add(-1)
 	s.derived.Lock()
 	s.records.Lock()
 }
@@ -89,6 +94,9 @@ func (l *Log) flushClosed() error {
 
 // flush does some work, and once more if it has had to rebuild an index that has lost its file.
 func (l *Log) flush(confirmActive bool, workLocked func() (*flushWork, error)) error {
+	if err := l.flushOldSegments(); err != nil {
+		return err
+	}
 	work, err := l.flushOnce(confirmActive, workLocked)
 	if err != nil || work == nil || work.lost == nil || l.isDamaged(work.lost.Base) {
 		return err
@@ -150,6 +158,11 @@ type flushWork struct {
 	// hasSavedEpochs is set likewise once the leader epoch checkpoint is written.
 	sealed         []*segment.Segment
 	hasSavedEpochs bool
+	// watchers is set only while several closed segments are unfinished.
+	watchers *flushWatchers
+	// hasNextStep is set for a step of a long flush, except for the last. dirLater is set once such a step has left
+	// the sync of the directory, and so the recovery point, to the next step.
+	hasNextStep, dirLater bool
 }
 
 func (w *flushWork) release() {
@@ -164,26 +177,42 @@ func (l *Log) flushWorkLocked(upTo int64, active bool) (*flushWork, error) {
 	if err := l.usableLocked(); err != nil {
 		return nil, err
 	}
-	// Segments are sealed in order: what is to be done is at the end.
-	first := len(l.segments) - 1
-	for first > 0 && (!l.segments[first-1].Sealed || l.endLocked(first-1) > l.flushedTo) {
-		first--
-	}
-	hasEpochs := l.epochs.Unsaved(l.leo)
-	if l.flushedTo >= min(upTo, l.leo) && first == len(l.segments)-1 && len(l.snapshots) == 0 && !hasEpochs {
+	last := len(l.segments) - 1
+	if l.flushedTo >= min(upTo, l.leo) && l.firstUnfinishedLocked(l.flushedTo) == last && len(l.snapshots) == 0 && !l.epochs.Unsaved(l.leo) {
 		return nil, nil
 	}
-	to, count := l.leo, len(l.segments)
 	if !active {
-		to, count = l.activeLocked().Base, count-1
+		return l.segmentsWorkLocked(l.flushedTo, last, l.snapshots)
+	}
+	return l.segmentsWorkLocked(l.flushedTo, last+1, l.snapshots)
+}
+
+// firstUnfinishedLocked returns the index of the first segment that is not both synced and sealed. Segments are
+// sealed in order, so the unfinished segments are at the end.
+func (l *Log) firstUnfinishedLocked(syncedTo int64) int {
+	first := len(l.segments) - 1
+	for first > 0 && (!l.segments[first-1].Sealed || l.endLocked(first-1) > syncedTo) {
+		first--
+	}
+	return first
+}
+
+// segmentsWorkLocked returns the work for the first count segments, whose records below syncedTo need no sync.
+func (l *Log) segmentsWorkLocked(syncedTo int64, count int, snapshots []snapshot) (*flushWork, error) {
+	first, to := l.firstUnfinishedLocked(syncedTo), l.leo
+	if count < len(l.segments) {
+		to = l.segments[count].Base
 	}
 	w := &flushWork{
-		to: to, path: l.path, snapshots: l.snapshots, dir: l.dirDirty,
-		epochs: l.epochs.Entries, hasEpochs: hasEpochs,
+		to: to, path: l.path, snapshots: snapshots, dir: l.dirDirty,
+		epochs: l.epochs.Entries, hasEpochs: l.epochs.Unsaved(l.leo),
+	}
+	if first < len(l.segments)-2 {
+		w.watchers = &l.longFlush.watchers
 	}
 	for i := first; i < count; i++ {
 		s, closed := l.segments[i], i < len(l.segments)-1
-		if s.Size > 0 && l.endLocked(i) > l.flushedTo {
+		if s.Size > 0 && l.endLocked(i) > syncedTo {
 			h, err := l.openLocked(s)
 			if err != nil {
 				w.release()
@@ -213,6 +242,7 @@ func (l *Log) sync(w *flushWork) error {
 		if err := h.Sync(); err != nil {
 			return fmt.Errorf("sync %s: %w", w.path, err)
 		}
+		w.watchers.notify()
 	}
 	if w.point != nil && !w.dir && !w.hasEpochs && l.parentSynced {
 		// The recovery point depends on nothing that follows, so other flushes can continue.
@@ -227,10 +257,15 @@ func (l *Log) sync(w *flushWork) error {
 	} else if err != nil {
 		return err
 	}
+	if w.hasNextStep && !w.postponed && l.syncing.waiting.Load() == 0 {
+		w.dirLater = true
+		return nil
+	}
 	if w.dir {
 		if err := l.fs.SyncDir(w.path); err != nil {
 			return fmt.Errorf("sync directory %s: %w", w.path, err)
 		}
+		w.watchers.notify()
 	}
 	return l.syncCreation(w.path, w.parentLater)
 }
@@ -257,6 +292,7 @@ func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
 		switch err := x.Seal(fsys, w.path); {
 		case err == nil:
 			w.sealed = append(w.sealed, w.seal[i])
+			w.watchers.notify()
 		case errors.Is(err, segment.ErrIndexLost) && l.isDamaged(x.Base):
 			// Only its repair or a start can rebuild that index, and the later segments must not wait.
 		default:
@@ -267,6 +303,7 @@ func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
 		if err := w.writeSnapshot(fsys, snap); err != nil {
 			return err
 		}
+		w.watchers.notify()
 	}
 	if w.hasEpochs {
 		if err := durable.WriteFile(fsys, filepath.Join(w.path, checkpoint.EpochsFile), checkpoint.FormatEpochs(w.epochs)); err != nil {
@@ -327,7 +364,11 @@ func (l *Log) flushedLocked(w *flushWork) {
 	for _, s := range w.sealed {
 		s.MarkSealed()
 	}
-	l.raiseRecoveryPointLocked(w.to)
+	if w.dirLater {
+		l.dirDirty = l.dirDirty || w.dir
+	} else {
+		l.raiseRecoveryPointLocked(w.to)
+	}
 	if w.hasSavedEpochs {
 		l.epochs.Saved = w.epochs
 	}

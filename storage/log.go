@@ -55,6 +55,8 @@ type Log struct {
 	// outside of an append: flush, truncation, deletion and close. It is taken before mu. It is
 	// held during an fsync, which mu never is once the log is open.
 	syncing syncLock
+	// longFlush is the state of a flush of several closed segments (flush_long.go).
+	longFlush longFlush
 	// parentSynced is set once the entry of the log's directory in its parent is durable. Guarded
 	// by syncing.
 	parentSynced bool

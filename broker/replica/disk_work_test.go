@@ -122,6 +122,49 @@ func TestNewLeaderSyncsWithoutDelayingApply(t *testing.T) {
 	})
 }
 
+func TestFlushOfManySegmentsHangsOnlyWhileOneOfItsFilesDoes(t *testing.T) {
+	const segments, hangingPolls = 30, 40
+	for _, hangingFile := range []string{"", "00000000000000000010.log"} {
+		n := newNode(t)
+		n.apply()
+		n.apply(topicRecords("t", 1, 1)...)
+		p, _ := n.manager.Partition(firstTopic, 0)
+		for range segments {
+			n.appendTo(1, 1)
+			if err := p.log.local().Roll(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		longest := 0
+		n.fs.(*vfs.Mem).SetHook(func(op vfs.Op) error {
+			polls := 1 // each sync takes one interval
+			if filepath.Base(op.Path) == hangingFile {
+				polls = hangingPolls
+			}
+			for ; polls > 0 && op.Kind == "sync"; polls-- {
+				longest = max(longest, n.manager.PollWrites())
+			}
+			return nil
+		})
+		if err := p.flush(segments); err != nil {
+			t.Fatal(err)
+		}
+		if hangs := longest >= hangingPolls-1; hangs != (hangingFile != "") || (!hangs && longest > 5) {
+			t.Errorf("with the hanging file %q, a write was pending for %d polls", hangingFile, longest)
+		}
+		n.expectNoPendingWrite()
+	}
+}
+
+func (n *node) expectNoPendingWrite() {
+	n.t.Helper()
+	for range 3 {
+		if polls := n.manager.PollWrites(); polls > 0 {
+			n.t.Errorf("a write is pending for %d polls", polls)
+		}
+	}
+}
+
 func TestApplyCountsAsAHangingDiskWhileItListsTheTopicsInFlushMode(t *testing.T) {
 	n := newNode(t)
 	config := flushing()

@@ -48,9 +48,21 @@ func (p *Partition) unflushed() (end int64, due bool) {
 // calls share a sync.
 func (p *Partition) Flush(a Appended) error { return p.flush(a.LastOffset + 1) }
 
-// flush is a sync that an acknowledgement waits for. Only such a sync can count as a hanging disk.
+// flush is a sync that an acknowledgement waits for. Only such a sync can count as a hanging disk. A flush of many
+// segments can take any time on a healthy disk, so each of its files counts as a write of its own.
 func (p *Partition) flush(end int64) error {
-	defer p.writes.begin().Add(-1)
+	pending := p.writes.begin()
+	defer func() { pending.Add(-1) }()
+	p.mu.Lock()
+	disk := p.log.local()
+	p.mu.Unlock()
+	if disk != nil {
+		stop := disk.WatchLongFlush(func() {
+			pending.Add(-1)
+			pending = p.writes.begin()
+		})
+		defer stop()
+	}
 	return p.sync(end)
 }
 

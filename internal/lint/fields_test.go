@@ -26,7 +26,7 @@ func TestDataPathTypesGainNoFields(t *testing.T) {
 			parentSynced incompleteSaved mu path cfg topicID segments leo logStart start offloadedTo oldest flushedTo
 			epochs producers replays endedFrom auditBelow countedProducers snapshots snapshotAt dirDirty unread
 			compaction trim installing held damage recovered cutting cutPending awaitsResumePoint failed closed
-			shared fileOnVolume moveID`,
+			shared fileOnVolume moveID longFlush`,
 	} {
 		listed := strings.Fields(fields)
 		for field := range typ.Fields() {

@@ -1,0 +1,116 @@
+package storage
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/internal/logfile/segment"
+	"github.com/klamm/klamm/storage/vfs"
+)
+
+// newUnsyncedSegments returns a log with unsynced closed segments. Each has one record of a producer of its own.
+func newUnsyncedSegments(t *testing.T, segments int) *fullLog {
+	f := newFullLog(t)
+	for id := range int64(segments) {
+		replicate(t, f.Log, transactional(t, id))
+		check(t, f.Roll())
+	}
+	return f
+}
+
+func isSegmentSync(op vfs.Op) bool {
+	return op.Kind == "sync" && strings.HasSuffix(op.Path, segment.LogSuffix)
+}
+
+func TestDeletionDoesNotWaitForAWholeLongFlush(t *testing.T) {
+	const segments = 100
+	f := newUnsyncedSegments(t, segments)
+	var synced atomic.Int64
+	deleted := make(chan error, 1)
+	f.mem.SetHook(func(op vfs.Op) error {
+		if isSegmentSync(op) {
+			if synced.Add(1) == 1 {
+				go func() { deleted <- f.store.Delete(tp("t", 0)) }()
+			}
+			time.Sleep(10 * time.Millisecond) // lets the deletion queue for the lock
+		}
+		return nil
+	})
+	flushErr := f.Flush(math.MaxInt64)
+	check(t, <-deleted)
+	if flushErr == nil || synced.Load() == segments {
+		t.Errorf("the deletion has waited for %d of %d segments; the flush returned %v", synced.Load(), segments, flushErr)
+	}
+	check(t, f.owner.Err())
+}
+
+func TestPowerCutDuringALongFlushKeepsTheSyncedSegments(t *testing.T) {
+	const segments = 4
+	for waiting, want := range map[int32][]int64{0: {0, 3, 4}, 1: {0, 1, 2, 3, 4}} {
+		var reached []int64
+		for cut := 1; !slices.Contains(reached, segments); cut++ {
+			f := newUnsyncedSegments(t, segments)
+			f.syncing.waiting.Add(waiting)
+			f.mem.CutPowerAt(f.mem.Ops() + cut)
+			_ = f.Flush(math.MaxInt64) // the recovery point shows how far it got
+			durableTo := f.FlushedTo()
+			reached = slices.Compact(append(reached, durableTo))
+			f.mem = f.mem.Crash(rand.New(rand.NewPCG(1, uint64(cut))))
+			f.start(openDirs(t, f.mem, "/a"))
+			if open := int64(len(f.OpenTransactions())); f.LEO() < durableTo || open != f.LEO() {
+				t.Fatalf("cut %d: the log ends at %d with %d open transactions, and was synced up to %d", cut, f.LEO(), open, durableTo)
+			}
+		}
+		if !slices.Equal(reached, want) {
+			t.Errorf("with %d waiting operations, the recovery points were %v, want %v", waiting, reached, want)
+		}
+	}
+}
+
+func TestUndisturbedLongFlushSyncsEachSegmentOnceAndTheDirectoryTwice(t *testing.T) {
+	const segments = 20
+	f := newUnsyncedSegments(t, segments)
+	path, segmentSyncs, dirSyncs := f.Path(), 0, 0
+	f.mem.SetHook(func(op vfs.Op) error {
+		if isSegmentSync(op) {
+			segmentSyncs++
+		} else if op.Kind == "syncdir" && op.Path == path {
+			dirSyncs++
+		}
+		return nil
+	})
+	check(t, f.Flush(math.MaxInt64))
+	if segmentSyncs != segments || dirSyncs != 2 {
+		t.Errorf("the flush has synced %d segments, and the directory %d times", segmentSyncs, dirSyncs)
+	}
+}
+
+func TestLongFlushEndsWhileTheVolumeIsFull(t *testing.T) {
+	const segments = 5
+	f := newUnsyncedSegments(t, segments)
+	f.mem.SetVolume(1)
+	check(t, f.Flush(math.MaxInt64))
+	if f.FlushedTo() != segments {
+		t.Errorf("the log is synced up to offset %d, want %d", f.FlushedTo(), segments)
+	}
+}
+
+func TestOnlyALongFlushReportsProgress(t *testing.T) {
+	// Each step syncs a segment, its indexes and a producer snapshot. The last step also syncs the directory.
+	for segments, want := range map[int]int{1: 0, 2: 4, 5: 13} {
+		f := newUnsyncedSegments(t, segments)
+		calls := 0
+		stop := f.WatchLongFlush(func() { calls++ })
+		f.WatchLongFlush(func() { t.Error("a stopped watcher was called") })()
+		check(t, f.Flush(math.MaxInt64))
+		stop()
+		if calls != want {
+			t.Errorf("the flush of %d closed segments has reported progress %d times, want %d", segments, calls, want)
+		}
+	}
+}
