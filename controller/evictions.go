@@ -39,9 +39,9 @@ const (
 // evictions holds the evidence against brokers. The zero value has none.
 type evictions struct {
 	of map[protocol.NodeID]*eviction
-	// forgotten has the time of the last evidence against each unreachable broker that has restarted without an
+	// beforeRestart has the time of the last evidence against each unreachable broker that has restarted without an
 	// eviction. While that evidence is fresh, it still shows that the evidence against others has a common cause.
-	forgotten map[protocol.NodeID]time.Time
+	beforeRestart map[protocol.NodeID]time.Time
 	// current are the evictions in force. Its slices are sorted, and are replaced but never modified.
 	current liveness.Evictions
 }
@@ -102,14 +102,17 @@ func (all *evictions) restarted(id protocol.NodeID, lastHeard time.Time) {
 			e.hold, e.isAway = max(e.hold, int(unreachable)+1), true
 			return
 		}
-		if all.forgotten == nil {
-			all.forgotten = make(map[protocol.NodeID]time.Time)
+		if all.beforeRestart == nil {
+			all.beforeRestart = make(map[protocol.NodeID]time.Time)
 		}
-		all.forgotten[id] = e.lastEvidence
+		all.beforeRestart[id] = e.lastEvidence
 	}
 	delete(all.of, id)
 	all.current.Evicted = clusterstate.Without(all.current.Evicted, id)
 }
+
+// forgetEvidence ends every eviction at the next update.
+func (all *evictions) forgetEvidence() { all.of, all.beforeRestart = nil, nil }
 
 // update decides which evictions are in force. Evidence against more than a third of the brokers, which is more
 // than one of three zones, has a common cause, so it evicts none. Older evictions make way for new evidence.
@@ -127,11 +130,11 @@ func (all *evictions) update(img *metadata.Image, sessions map[protocol.NodeID]*
 			}
 		}
 	}
-	maps.DeleteFunc(all.forgotten, func(id protocol.NodeID, lastEvidence time.Time) bool {
+	maps.DeleteFunc(all.beforeRestart, func(id protocol.NodeID, lastEvidence time.Time) bool {
 		return now.Sub(lastEvidence) >= freshFor || slices.Contains(lasting, id)
 	})
 	var evicted []protocol.NodeID
-	if most := max(1, len(sessions)/3) - len(all.forgotten); len(lasting) <= most {
+	if most := max(1, len(sessions)/3) - len(all.beforeRestart); len(lasting) <= most {
 		evicted = lasting
 	} else if len(fresh) <= most {
 		evicted = fresh

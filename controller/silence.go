@@ -67,7 +67,7 @@ func (a *activeState) noteReport(from incarnation, report liveness.Report, recei
 	}
 	if clusterstate.AreEvictionsSuspended(a.pending) {
 		// A silent broker is still replaced, because that needs no memory of the evidence.
-		evictions.of = nil
+		evictions.forgetEvidence()
 	}
 	evictions.update(a.pending, s.of, now)
 	// This is repeated, because an evicted broker gets into new partitions, and into partitions that need it for a while.

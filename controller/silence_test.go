@@ -369,22 +369,39 @@ func TestUnreachableBrokerStaysEvictedAfterARestart(t *testing.T) {
 	})
 }
 
+// restartOneOfTwoUnreachable makes brokers 4 and 5 unreachable, and restarts broker 5. It returns the reports of a
+// cluster in which only broker 4 is still unreachable.
+func (w *reporters) restartOneOfTwoUnreachable() map[int32]liveness.Report {
+	w.place([]int32{1, 2, 4})
+	w.report(steadyHeartbeats+time.Second, steady(1, 2, 3, 4, 5))
+	both := liveness.Report{Silent: slices.Concat(w.accusing(4).Silent, w.accusing(5).Silent)}
+	w.report(time.Second, map[int32]liveness.Report{1: both, 2: both, 3: both, 4: {}, 5: {}})
+	w.report(9250*time.Millisecond, map[int32]liveness.Report{1: both, 2: both, 3: both, 4: {}})
+	w.expect("1 [1 2 4]")
+
+	w.epochs[5] = w.join(5, 55)
+	witness := w.accusing(4)
+	return map[int32]liveness.Report{1: witness, 2: witness, 3: witness, 4: {}, 5: {}}
+}
+
 // After a network has healed, the last reports are still current for a moment.
 func TestRestartOfOneUnreachableBrokerEvictsTheOtherOnlyIfItStaysUnreachable(t *testing.T) {
 	withReporters(t, true, []int32{1, 2, 3, 4, 5}, func(w *reporters) {
-		w.place([]int32{1, 2, 4})
-		w.report(steadyHeartbeats+time.Second, steady(1, 2, 3, 4, 5))
-		both := liveness.Report{Silent: slices.Concat(w.accusing(4).Silent, w.accusing(5).Silent)}
-		w.report(time.Second, map[int32]liveness.Report{1: both, 2: both, 3: both, 4: {}, 5: {}})
-		w.report(9250*time.Millisecond, map[int32]liveness.Report{1: both, 2: both, 3: both, 4: {}})
-		w.expect("1 [1 2 4]")
-
-		w.epochs[5] = w.join(5, 55)
-		witness := w.accusing(4)
-		onlyFour := map[int32]liveness.Report{1: witness, 2: witness, 3: witness, 4: {}, 5: {}}
+		onlyFour := w.restartOneOfTwoUnreachable()
 		w.report(time.Second, onlyFour)
 		w.expect("1 [1 2 4]")
 		w.report(freshFor, onlyFour)
+		w.expect("1 [1 2]")
+	})
+}
+
+func TestSuspensionForgetsTheEvidenceFromBeforeARestart(t *testing.T) {
+	withReporters(t, true, []int32{1, 2, 3, 4, 5}, func(w *reporters) {
+		onlyFour := w.restartOneOfTwoUnreachable()
+		w.suspendEvictions("true")
+		w.report(time.Second, onlyFour)
+		w.suspendEvictions("false")
+		w.report(time.Second, onlyFour)
 		w.expect("1 [1 2]")
 	})
 }
