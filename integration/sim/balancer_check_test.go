@@ -216,7 +216,8 @@ func (b *balancing) isRepair(s partitionStep, img *metadata.Image) bool {
 	}
 	// The broker can be unfenced while the request waits for a commit, even in the same batch.
 	hasJustReturned := !b.fenced[replaced].IsZero() || time.Since(b.returned[replaced]) < balancerRequestTimeout
-	return hasJustReturned && strings.Contains(s.cause, " down for ")
+	isStillOutOfSync := !b.failed[replicaKey{s.key, replaced}].IsZero()
+	return hasJustReturned && isStillOutOfSync && strings.Contains(s.cause, " down for ")
 }
 
 // earliest ignores zero times.
