@@ -136,9 +136,13 @@ func (r *diskErrorRun) giveUpRemovedRecords() {
 				continue
 			}
 			log, k := r.check.log(p.Leader, topic, p.ID), key{topic.ID, p.ID}
-			if log != nil && max(log.LogStartOffset(), r.tiers.manifest(k).End) < log.LocalLogStartOffset() {
-				r.tiers.checkStart(k, topic.Name, log.LocalLogStartOffset()) // The records must be expired or deleted.
-				r.tiers.deleteRecordsBelow(target{topic: topic, partition: p}, log.LocalLogStartOffset())
+			if log == nil {
+				continue
+			}
+			from, to := max(log.LogStartOffset(), r.tiers.manifest(k).End), log.LocalLogStartOffset()
+			if from < to && r.tiers.existedAt(k, from, to, r.node(p.Leader).noRoomForStartsAt) {
+				r.tiers.checkStart(k, topic.Name, to) // The records must be expired or deleted.
+				r.tiers.deleteRecordsBelow(target{topic: topic, partition: p}, to)
 			}
 		}
 	}

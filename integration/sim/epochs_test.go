@@ -29,7 +29,7 @@ func (c *checks) excusedBelow(l *life, topic *metadata.Topic, p *metadata.Partit
 	// On a full volume, retention removes segments before it can save the log start offset. After a crash in between,
 	// even a leader lists them as missing. That explains only records that existed when the space was refused.
 	k := key{topic.ID, p.ID}
-	if from < to && trimmed(topic.Name) && c.w.tiers.timestampOf(k, to-1).Before(l.n.noRoomForStartsAt) {
+	if from < to && trimmed(topic.Name) && c.w.tiers.existedAt(k, from, to, l.n.noRoomForStartsAt) {
 		c.w.tiers.checkStart(k, topic.Name, to) // The records must have expired.
 		return to
 	}

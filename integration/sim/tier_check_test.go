@@ -55,11 +55,16 @@ type tiers struct {
 	writtenMu sync.Mutex // a leaf
 }
 
+// askedDeletion is a client's request to delete the records below an offset.
+type askedDeletion struct {
+	below int64
+	at    time.Time
+}
+
 type tieredPartition struct {
-	manifest *remote.Manifest // the newest, or nil
-	audited  time.Time
-	// deletable is the offset below which a client has asked for deletion.
-	deletable int64
+	manifest  *remote.Manifest // the newest, or nil
+	audited   time.Time
+	deletions []askedDeletion
 	// start is the highest log start offset that was seen.
 	start int64
 	// untieredIn has the leader epochs during which the topic's tiering was off.
@@ -91,7 +96,12 @@ func (s *tiers) noteTimestamp(value string, at time.Time) {
 func (s *tiers) permitDeletion(k key, below int64) {
 	s.w.check.mu.Lock()
 	defer s.w.check.mu.Unlock()
-	s.of(k).deletable = max(s.of(k).deletable, below)
+	s.of(k).deletions = append(s.of(k).deletions, askedDeletion{below, time.Now()})
+}
+
+// wasAskedToDelete reports whether a client had asked to delete an offset by a time.
+func (s *tiers) wasAskedToDelete(k key, offset int64, by time.Time) bool {
+	return slices.ContainsFunc(s.of(k).deletions, func(d askedDeletion) bool { return offset < d.below && !d.at.After(by) })
 }
 
 // noteUntiered records the leader epochs of the topics whose tiering is off. The caller holds checks.mu.
@@ -177,8 +187,8 @@ func (s *tiers) writtenTo(partition int32) int64 {
 // mayBeGone reports whether deletion or retention can have removed an offset.
 func (s *tiers) mayBeGone(k key, topic string, offset int64) bool {
 	const maxBatchBytes = 80
-	switch t := s.of(k); {
-	case offset < t.deletable:
+	switch {
+	case s.wasAskedToDelete(k, offset, time.Now()):
 		return true
 	case topic == trimmedBySize:
 		return (s.writtenTo(k.partition)-offset)*maxBatchBytes >= retentionBytes
@@ -189,6 +199,20 @@ func (s *tiers) mayBeGone(k key, topic string, offset int64) bool {
 // timestampOf returns the timestamp of a record, or zero if no check has seen that offset.
 func (s *tiers) timestampOf(k key, offset int64) time.Time {
 	return s.timestamps[s.w.check.seen[k][offset]]
+}
+
+// existedAt reports whether there is evidence that the records of a range were written by a time: a client had asked
+// to delete them, or the last record that a check has seen is older.
+func (s *tiers) existedAt(k key, from, to int64, at time.Time) bool {
+	if s.wasAskedToDelete(k, to-1, at) {
+		return true
+	}
+	for offset := to - 1; offset >= from; offset-- {
+		if written := s.timestampOf(k, offset); !written.IsZero() {
+			return written.Before(at)
+		}
+	}
+	return false
 }
 
 func (s *tiers) checkStart(k key, topic string, start int64) {
