@@ -289,10 +289,10 @@ func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
 		return err
 	}
 	for i, x := range w.indexes {
+		x.Synced = w.watchers.notify
 		switch err := x.Seal(fsys, w.path); {
 		case err == nil:
 			w.sealed = append(w.sealed, w.seal[i])
-			w.watchers.notify()
 		case errors.Is(err, segment.ErrIndexLost) && l.isDamaged(x.Base):
 			// Only its repair or a start can rebuild that index, and the later segments must not wait.
 		default:
@@ -310,6 +310,7 @@ func (l *Log) writeDerived(fsys vfs.FS, w *flushWork) error {
 			return fmt.Errorf("write %s in %s: %w", checkpoint.EpochsFile, w.path, err)
 		}
 		w.dir, w.hasSavedEpochs = true, true
+		w.watchers.notify()
 	}
 	if w.point != nil {
 		return w.writeResumePoint(fsys)

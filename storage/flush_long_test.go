@@ -100,17 +100,39 @@ func TestLongFlushEndsWhileTheVolumeIsFull(t *testing.T) {
 	}
 }
 
-func TestOnlyALongFlushReportsProgress(t *testing.T) {
-	// Each step syncs a segment, its indexes and a producer snapshot. The last step also syncs the directory.
-	for segments, want := range map[int]int{1: 0, 2: 4, 5: 13} {
-		f := newUnsyncedSegments(t, segments)
-		calls := 0
-		stop := f.WatchLongFlush(func() { calls++ })
-		f.WatchLongFlush(func() { t.Error("a stopped watcher was called") })()
-		check(t, f.Flush(math.MaxInt64))
-		stop()
-		if calls != want {
-			t.Errorf("the flush of %d closed segments has reported progress %d times, want %d", segments, calls, want)
+func TestLongFlushReportsTheSyncOfEachFile(t *testing.T) {
+	const segments = 4
+	f := newFullLog(t)
+	check(t, f.FlushAll())
+	for range segments {
+		f.abort(1, 10) // gives the segment a transaction index
+		check(t, f.Roll())
+	}
+	var synced []string
+	reported := 0
+	f.mem.SetHook(func(op vfs.Op) error {
+		if op.Kind == "sync" || op.Kind == "syncdir" {
+			if reported < len(synced) {
+				t.Errorf("the flush has not reported the sync of %s", synced[len(synced)-1])
+			}
+			synced = append(synced, op.Path)
 		}
+		return nil
+	})
+	defer f.WatchLongFlush(func() { reported = len(synced) })()
+	f.WatchLongFlush(func() { t.Error("a stopped watcher was called") })()
+	check(t, f.flushOldSegments())
+	if reported != len(synced) || !strings.Contains(strings.Join(synced, " "), segment.TxnIndexSuffix) {
+		t.Errorf("the flush has reported %d of the syncs of %q", reported, synced)
+	}
+}
+
+// An ordinary flush counts as one write, so that a slow disk shows early.
+func TestFlushOfOneClosedSegmentReportsNoProgress(t *testing.T) {
+	f := newUnsyncedSegments(t, 1)
+	defer f.WatchLongFlush(func() { t.Error("the flush has reported progress") })()
+	check(t, f.Flush(math.MaxInt64))
+	if f.FlushedTo() != 1 {
+		t.Errorf("the log is synced up to offset %d", f.FlushedTo())
 	}
 }

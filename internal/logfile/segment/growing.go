@@ -35,6 +35,8 @@ var ErrIndexLost = errors.New("the file was removed or shortened")
 type Tails struct {
 	Base                    int64
 	aborted, times, offsets tail
+	// Synced, if set, is called whenever the content of one file has become durable.
+	Synced func()
 }
 
 // tail is the content of an index file from a position on.
@@ -72,7 +74,13 @@ func (t Tails) CreatesTxnIndex() bool { return t.aborted.position == 0 && len(t.
 // Append completes and syncs the open index files. The caller syncs the directory, and then calls
 // Segment.MarkStored. After an error it can try again.
 func (t Tails) Append(fsys vfs.FS, dir string) error {
-	return t.updateFiles(fsys, dir, OpenSuffix, func(part tail, path string) error { return part.write(fsys, path) })
+	return t.updateFiles(fsys, dir, OpenSuffix, func(part tail, path string) error {
+		err := part.write(fsys, path)
+		if err == nil && t.Synced != nil {
+			t.Synced()
+		}
+		return err
+	})
 }
 
 // Seal is Append, and gives the files Kafka's names. The caller syncs the directory, and then calls
