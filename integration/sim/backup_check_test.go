@@ -324,27 +324,35 @@ func groupOffsets(records []keyedRecord) map[string]int64 {
 	return offsets
 }
 
-// checkTransactions requires each transaction to be whole, with its offset, or absent.
+// checkTransactions requires each transaction to be whole, with its offset, or absent. Like a reader, a point may lack
+// a part that its partition has aborted after an unclean election.
 func (b *backups) checkTransactions(p *point.Point, values map[string]string, offsets map[string]int64) {
-	ledger := &b.w.load.ledger
+	ledger, img := &b.w.load.ledger, b.w.check.newest
+	isPresent := func(w *write) bool { return values[w.value] != "" }
+	isMissing := func(w *write) bool { return !isPresent(w) && !ledger.mayBeLost(img, w.txn, &w.part) }
 	for _, producer := range ledger.producers {
-		var offset int64
+		possibleOffsets := []int64{0}
 		for _, t := range producer.txns {
+			hasRecords, lacksRecords := slices.ContainsFunc(t.writes, isPresent), slices.ContainsFunc(t.writes, isMissing)
 			switch {
-			case !slices.ContainsFunc(t.writes, func(w *write) bool { return values[w.value] != "" }):
+			case hasRecords && lacksRecords:
+				b.failf(p, "it has a part of a transaction: some records of %v", t)
+			case hasRecords:
+				ledger.outcome(t, true, "a recovery point has it")
+			case lacksRecords || len(t.writes) == 0:
 				if t.acked && t.ackedAt.Before(p.ID.Time()) {
 					b.failf(p, "it lacks the transaction %v, which was acknowledged before its time", t)
 				}
 				continue
-			case slices.ContainsFunc(t.writes, func(w *write) bool { return values[w.value] == "" }):
-				b.failf(p, "it has a part of a transaction: some records of %v", t)
-			case t.hasOffset:
-				offset = t.number
 			}
-			ledger.outcome(t, true, "a recovery point has it")
+			if t.hasOffset && hasRecords && !ledger.mayBeLost(img, t, &t.offset) {
+				possibleOffsets = []int64{t.number}
+			} else if t.hasOffset {
+				possibleOffsets = append(possibleOffsets, t.number)
+			}
 		}
-		if offsets[producer.id] != offset {
-			b.failf(p, "it has a part of a transaction: the offset of %s is %d, but its records say %d", producer.id, offsets[producer.id], offset)
+		if !slices.Contains(possibleOffsets, offsets[producer.id]) {
+			b.failf(p, "it has a part of a transaction: the offset of %s is %d, but its records allow %d", producer.id, offsets[producer.id], possibleOffsets)
 		}
 	}
 }
