@@ -9,6 +9,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/raftstore"
 	"github.com/klamm/klamm/metadata"
+	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -266,6 +267,24 @@ func (k *raftChecks) lagging() string {
 		img := n.life.metadata.Replayer.Image()
 		if time.Since(time.UnixMilli(img.TimestampMs())) > time.Second {
 			return fmt.Sprintf("node %d stays at offset %d of %d", n.id, img.Offset(), k.newest.Offset())
+		}
+	}
+	return ""
+}
+
+// unawareOfAVoter names a voter that has not learned of another voter's addition, or returns "". It would refuse that
+// candidate, which it cannot tell from a voter from before a restore (raftlog's vouchFor).
+func (k *raftChecks) unawareOfAVoter() string {
+	for _, n := range k.c.inService() {
+		if k.quorum.Voters == nil || n.life == nil || n.life.metadata == nil || !slices.Contains(k.voters(), n.id) {
+			continue
+		}
+		known := n.life.metadata.Replayer.Quorum().Voters
+		for _, v := range k.quorum.Voters.Voters {
+			isSame := func(other record.Voter) bool { return other.ID == v.ID && other.DirectoryID == v.DirectoryID }
+			if known == nil || !slices.ContainsFunc(known.Voters, isSame) {
+				return fmt.Sprintf("node %d has not learned of voter %d", n.id, v.ID)
+			}
 		}
 	}
 	return ""

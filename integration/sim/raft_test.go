@@ -201,6 +201,7 @@ func (c *raftCluster) run() {
 	c.awaitQuorum("the last fault")
 	c.await(recoveryTime, operator.pending)
 	c.await(recoveryTime, c.check.lagging)
+	c.await(recoveryTime, c.check.unawareOfAVoter)
 	c.loseLeader()
 	c.check.checkAcknowledged()
 }
