@@ -279,10 +279,13 @@ func (b *backups) checkPartition(p *point.Point, t *point.Topic, index int32) []
 }
 
 // isHistoryBehind reports whether the checks may not have seen a partition's last committed records. They read no log
-// of a broker that has survived a failed write, and its followers learn the high watermark later, if at all.
+// of a broker that has survived a failed write, and its followers learn the high watermark later, if at all. The
+// history stays behind after that broker has ended, until the partition has a leader again.
 func (b *backups) isHistoryBehind(history []batch.Batch, end int64) bool {
 	isComplete := len(history) > 0 && history[len(history)-1].NextOffset() >= end
-	return !isComplete && slices.ContainsFunc(b.w.brokers(), func(n *node) bool { return !n.dead() && n.inspectable() == nil })
+	return !isComplete && slices.ContainsFunc(b.w.brokers(), func(n *node) bool {
+		return n.lastFailedLife.Load() > 0 || (!n.dead() && n.inspectable() == nil)
+	})
 }
 
 // without returns the entries that another map lacks.
