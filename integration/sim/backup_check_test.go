@@ -266,10 +266,10 @@ func (b *backups) checkPartition(p *point.Point, t *point.Topic, index int32) []
 		b.w.tiers.checkStart(k, t.Name, partition.Start)
 		return records
 	}
-	history := b.history[k]
-	if b.isHistoryBehind(history, partition.End) {
+	if b.isHistoryBehind(k, partition.End) {
 		return records
 	}
+	history := b.history[k]
 	history = history[:sort.Search(len(history), func(i int) bool { return history[i].BaseOffset() >= partition.End })]
 	want := lastValues(c.resolve(history, func(producerID int64) bool { return p.Commits(partition, producerID) }))
 	if got := lastValues(records); !maps.Equal(got, want) {
@@ -281,10 +281,19 @@ func (b *backups) checkPartition(p *point.Point, t *point.Topic, index int32) []
 // isHistoryBehind reports whether the checks may not have seen a partition's last committed records. They read no log
 // of a broker that has survived a failed write, and its followers learn the high watermark later, if at all. The
 // history stays behind after that broker has ended, until the partition has a leader again.
-func (b *backups) isHistoryBehind(history []batch.Batch, end int64) bool {
-	isComplete := len(history) > 0 && history[len(history)-1].NextOffset() >= end
-	return !isComplete && slices.ContainsFunc(b.w.brokers(), func(n *node) bool {
-		return n.lastFailedLife.Load() > 0 || (!n.dead() && n.inspectable() == nil)
+func (b *backups) isHistoryBehind(k key, end int64) bool {
+	if history := b.history[k]; len(history) > 0 && history[len(history)-1].NextOffset() >= end {
+		return false
+	}
+	topic, exists := b.w.check.newest.TopicByID(k.topic)
+	if !exists {
+		return false
+	}
+	p, _ := topic.Partition(k.partition)
+	lacksLeader := p.Leader < 0 || b.w.node(p.Leader).inspectable() == nil
+	return slices.ContainsFunc(p.Replicas, func(id protocol.NodeID) bool {
+		n := b.w.node(id)
+		return (!n.dead() && n.inspectable() == nil) || (lacksLeader && n.lastFailedLife.Load() > 0)
 	})
 }
 
