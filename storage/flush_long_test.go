@@ -3,11 +3,11 @@ package storage
 import (
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/storage/vfs"
@@ -27,24 +27,27 @@ func isSegmentSync(op vfs.Op) bool {
 	return op.Kind == "sync" && strings.HasSuffix(op.Path, segment.LogSuffix)
 }
 
+// The test does the steps of flushOldSegments itself, because the scheduler decides who gets a released mutex first.
 func TestDeletionDoesNotWaitForAWholeLongFlush(t *testing.T) {
-	const segments = 100
+	const segments = 10
 	f := newUnsyncedSegments(t, segments)
 	var synced atomic.Int64
 	deleted := make(chan error, 1)
 	f.mem.SetHook(func(op vfs.Op) error {
-		if isSegmentSync(op) {
-			if synced.Add(1) == 1 {
-				go func() { deleted <- f.store.Delete(tp("t", 0)) }()
+		if isSegmentSync(op) && synced.Add(1) == 1 {
+			go func() { deleted <- f.store.Delete(tp("t", 0)) }()
+			for f.syncing.waiting.Load() == 0 && len(deleted) == 0 {
+				runtime.Gosched()
 			}
-			time.Sleep(10 * time.Millisecond) // lets the deletion queue for the lock
 		}
 		return nil
 	})
-	flushErr := f.Flush(math.MaxInt64)
+	if isDone, err := f.flushUntilContended(segments); isDone || err != nil {
+		t.Fatalf("the flush has not released its lock for the deletion: %v", err)
+	}
 	check(t, <-deleted)
-	if flushErr == nil || synced.Load() == segments {
-		t.Errorf("the deletion has waited for %d of %d segments; the flush returned %v", synced.Load(), segments, flushErr)
+	if _, err := f.flushUntilContended(segments); err == nil || synced.Load() != 1 {
+		t.Errorf("the flush has synced %d segments, and then returned %v; want 1 and an error", synced.Load(), err)
 	}
 	check(t, f.owner.Err())
 }
