@@ -10,6 +10,8 @@
 //	caught by  arguments of go test on one line, and on the next a regular
 //	           expression that the failing output must match; may be repeated
 //
+// The first three are repeated for a bug that is guarded against in several files.
+//
 // The simulation runs without the product's assertions, unless the expression
 // begins with "assertion failed".
 //
@@ -34,16 +36,20 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/klamm/klamm/integration/internal/checkout"
 	"golang.org/x/tools/txtar"
+
+	"github.com/klamm/klamm/integration/internal/checkout"
 )
 
 // Mutation is one deliberate bug.
 type Mutation struct {
 	name, description string
-	file, old, new    string
+	edits             []fileEdit
 	checks            []requiredFailure
 }
+
+// fileEdit replaces a text in one file.
+type fileEdit struct{ file, old, new string }
 
 // requiredFailure is a test run that must fail with the mutation.
 type requiredFailure struct {
@@ -59,15 +65,17 @@ func Load(t *testing.T, name string) Mutation {
 		t.Fatal(err)
 	}
 	m := Mutation{name: name, description: strings.TrimSpace(string(archive.Comment))}
+	var edit fileEdit
 	for _, section := range archive.Files {
 		text := strings.TrimSuffix(string(section.Data), "\n")
 		switch section.Name {
 		case "file":
-			m.file = text
+			edit.file = text
 		case "old":
-			m.old = text
+			edit.old = text
 		case "new":
-			m.new = text
+			edit.new = text
+			m.edits = append(m.edits, edit)
 		case "caught by":
 			args, failure, _ := strings.Cut(text, "\n")
 			m.checks = append(m.checks, requiredFailure{strings.Fields(args), regexp.MustCompile(failure)})
@@ -81,19 +89,26 @@ func Load(t *testing.T, name string) Mutation {
 // Overlay returns the flag that makes go build or go test apply the mutation.
 func (m Mutation) Overlay(t *testing.T) string {
 	t.Helper()
-	file := checkout.Path(t, m.file)
-	source, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
+	sources := make(map[string]string)
+	for _, edit := range m.edits {
+		file := checkout.Path(t, edit.file)
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := strings.Count(string(source), edit.old); n != 1 {
+			t.Fatalf("mutation %s: %q occurs %d times in %s, expected once", m.name, edit.old, n, edit.file)
+		}
+		sources[file] = strings.Replace(string(source), edit.old, edit.new, 1)
 	}
-	if n := strings.Count(string(source), m.old); n != 1 {
-		t.Fatalf("mutation %s: %q occurs %d times in %s, expected once", m.name, m.old, n, m.file)
+	if len(sources) == 0 || len(sources) != len(m.edits) {
+		t.Fatalf("mutation %s: expected at least one file, and each file only once", m.name)
 	}
-	return overlayFlag(t, file, strings.Replace(string(source), m.old, m.new, 1))
+	return overlayFlag(t, sources)
 }
 
-// overlayFlag returns the flag that makes the go command compile the given source in place of a file.
-func overlayFlag(t *testing.T, file, source string) string {
+// overlayFlag returns the flag that makes the go command compile the given sources in place of their files.
+func overlayFlag(t *testing.T, sources map[string]string) string {
 	t.Helper()
 	write := func(name string, content []byte) string {
 		path := filepath.Join(t.TempDir(), name)
@@ -102,8 +117,11 @@ func overlayFlag(t *testing.T, file, source string) string {
 		}
 		return path
 	}
-	mutated := write("mutated.go", []byte(source))
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {file: mutated}})
+	mutated := make(map[string]string)
+	for file, source := range sources {
+		mutated[file] = write("mutated.go", []byte(source))
+	}
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": mutated})
 	if err != nil {
 		t.Fatal(err)
 	}

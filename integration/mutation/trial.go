@@ -13,8 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/klamm/klamm/integration/internal/check"
 	"golang.org/x/tools/cover"
+
+	"github.com/klamm/klamm/integration/internal/check"
 )
 
 // An outcome says what the tests made of a mutant.
@@ -90,7 +91,7 @@ func newRunner(mod module) *runner {
 // try runs the tests that may execute a mutant, until one fails.
 func (r *runner) try(t *testing.T, m mutant) outcome {
 	t.Helper()
-	overlay := overlayFlag(t, filepath.Join(r.dir, m.position.Filename), m.mutatedSource())
+	overlay := overlayFlag(t, map[string]string{filepath.Join(r.dir, m.position.Filename): m.mutatedSource()})
 	dir := path.Dir(m.position.Filename)
 	result := notExecuted
 	for _, tested := range testedBy(dir) {
