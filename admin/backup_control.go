@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire/remotereport"
 	"github.com/klamm/klamm/protocol"
@@ -81,7 +82,7 @@ func (c *Client) AwaitPoint(ctx context.Context, limit time.Duration, topics ...
 				return c.describePoint(ctx, status.Backup, topics)
 			}
 			if limit == 0 {
-				limit = 3*time.Duration(status.Backup.IntervalMs)*time.Millisecond + 5*time.Minute
+				limit = 3*saturate.Millis(status.Backup.IntervalMs) + 5*time.Minute
 			}
 		case len(status.Missing) == 0 && time.Since(began) > noticeDelay: // brokers learn of a new interval after the controller
 			return nil, ErrNoBackup

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
@@ -47,7 +48,7 @@ type BalancerWork struct {
 
 // Describe returns the state with its time left or its explanation.
 func (w BalancerWork) Describe() string {
-	switch left := time.Duration(w.LeftMs) * time.Millisecond; {
+	switch left := saturate.Millis(w.LeftMs); {
 	case w.Why != "":
 		return w.State + ": " + w.Why
 	case left >= time.Second:

@@ -3,10 +3,10 @@ package admin
 import (
 	"context"
 	"strconv"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
@@ -26,7 +26,7 @@ func (c *Client) cordon(ctx context.Context, id int32) error {
 	for _, entry := range configs {
 		if entry.Name == "broker.heartbeat.interval.ms" {
 			ms, _ := strconv.Atoi(text(entry.Value))
-			wait.Sleep(ctx, time.Duration(ms)*time.Millisecond)
+			wait.Sleep(ctx, saturate.Millis(ms))
 		}
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // Backup are the settings of the continuous backup.
@@ -33,7 +34,7 @@ func isBackupKey(name string) bool { return name == BackupIntervalKey || name ==
 func (l Layers) Backup() (b Backup) {
 	// The values were validated when they were set.
 	ms, _ := strconv.ParseInt(l.brokerText(BackupIntervalKey), 10, 32)
-	b.Interval = milliseconds(max(ms, 0))
+	b.Interval = saturate.Millis(max(ms, 0))
 	if l.brokerText(BackupExcludeKey) != "" {
 		b.Exclude, _ = grammar.WholeName(l.brokerText(BackupExcludeKey))
 	}

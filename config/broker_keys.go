@@ -331,6 +331,11 @@ func BrokerKey(name string) (*Key, bool) {
 // changes it.
 func BrokerKeys() []Key { return brokerKeys }
 
+// AllBrokerKeys is BrokerKeys with klamm's own keys, the authorizer's keys and the keys that exist only at run time.
+func AllBrokerKeys() []Key {
+	return slices.Concat(brokerKeys, authorizerKeys, klammKeys, policyKeys, clusterKeys, throttleKeys)
+}
+
 // brokerDefault is the value of a broker key that nobody set.
 func brokerDefault(name string) (string, bool) {
 	key, ok := brokerIndex[name]

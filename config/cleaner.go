@@ -3,6 +3,8 @@ package config
 import (
 	"math"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // Cleaner are the log cleaner's settings.
@@ -53,7 +55,7 @@ func (l Layers) cleaner() Cleaner {
 	c := Cleaner{
 		MapBytes: size.Int, BufferBytes: int(l.brokerInt("log.cleaner.io.buffer.size")),
 		LoadFactor: min(load.Double, 1), BytesPerSecond: min(rate.Double, math.MaxFloat64),
-		Backoff: max(milliseconds(l.brokerInt("log.cleaner.backoff.ms")), 10*time.Millisecond),
+		Backoff: max(saturate.Millis(l.brokerInt("log.cleaner.backoff.ms")), 10*time.Millisecond),
 	}
 	if l.brokerParsed("log.cleaner.enable").Bool {
 		c.Threads = int(l.brokerInt("log.cleaner.threads"))

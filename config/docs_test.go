@@ -14,7 +14,7 @@ import (
 const referenceMarker = "<!-- Generated from the key tables by: go test ./config -run TestReference -rewrite -->\n"
 
 func TestEveryKeyIsClassifiedAndDescribed(t *testing.T) {
-	for _, key := range slices.Concat(brokerKeys, authorizerKeys, klammKeys, policyKeys, clusterKeys, throttleKeys, topicKeys, groupKeys, clientMetricsKeys) {
+	for _, key := range slices.Concat(AllBrokerKeys(), topicKeys, groupKeys, clientMetricsKeys) {
 		if key.Support.Status == Unknown || !strings.HasSuffix(key.Doc, ".") {
 			t.Errorf("%s: status %v, description %q", key.Name, key.Support.Status, key.Doc)
 		}

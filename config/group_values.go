@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // Group is what one consumer, share or streams group is subject to: its group configs,
@@ -88,12 +90,12 @@ func ResolveGroup(l Layers) Group {
 			Membership: l.membership("consumer"), Assignors: assignors,
 			Upgrade:      policy == "bidirectional" || policy == "upgrade",
 			Downgrade:    policy == "bidirectional" || policy == "downgrade",
-			RegexRefresh: milliseconds(l.brokerInt("group.consumer.regex.refresh.interval.ms")),
+			RegexRefresh: saturate.Millis(l.brokerInt("group.consumer.regex.refresh.interval.ms")),
 		},
 		Share: ShareGroup{
 			Membership:      l.membership("share"),
-			InitializeRetry: milliseconds(l.brokerInt("group.share.initialize.retry.interval.ms")),
-			LockDuration:    milliseconds(l.groupValue("share.record.lock.duration.ms").Int),
+			InitializeRetry: saturate.Millis(l.brokerInt("group.share.initialize.retry.interval.ms")),
+			LockDuration:    saturate.Millis(l.groupValue("share.record.lock.duration.ms").Int),
 			DeliveryLimit:   int(l.groupValue("share.delivery.count.limit").Int),
 			MaxLocks:        int(l.groupValue("share.partition.max.record.locks").Int),
 			OffsetReset:     l.groupValue("share.auto.offset.reset").Text,
@@ -104,10 +106,10 @@ func ResolveGroup(l Layers) Group {
 		},
 		Streams: StreamsGroup{
 			Membership:            l.membership("streams"),
-			InitialDelay:          milliseconds(l.groupValue("streams.initial.rebalance.delay.ms").Int),
+			InitialDelay:          saturate.Millis(l.groupValue("streams.initial.rebalance.delay.ms").Int),
 			Standbys:              int(l.groupValue("streams.num.standby.replicas").Int),
 			RackTags:              l.groupValue("streams.rack.aware.assignment.tags").List,
-			TaskOffsetInterval:    milliseconds(l.groupValue("streams.task.offset.interval.ms").Int),
+			TaskOffsetInterval:    saturate.Millis(l.groupValue("streams.task.offset.interval.ms").Int),
 			AcceptableRecoveryLag: l.groupValue("streams.acceptable.recovery.lag").Int,
 		},
 	}
@@ -115,9 +117,9 @@ func ResolveGroup(l Layers) Group {
 
 func (l Layers) membership(protocol string) Membership {
 	return Membership{
-		SessionTimeout:     milliseconds(l.groupValue(protocol + ".session.timeout.ms").Int),
-		HeartbeatInterval:  milliseconds(l.groupValue(protocol + ".heartbeat.interval.ms").Int),
-		AssignmentInterval: milliseconds(l.groupValue(protocol + ".assignment.interval.ms").Int),
+		SessionTimeout:     saturate.Millis(l.groupValue(protocol + ".session.timeout.ms").Int),
+		HeartbeatInterval:  saturate.Millis(l.groupValue(protocol + ".heartbeat.interval.ms").Int),
+		AssignmentInterval: saturate.Millis(l.groupValue(protocol + ".assignment.interval.ms").Int),
 		MaxSize:            int(l.brokerInt("group." + protocol + ".max.size")),
 	}
 }

@@ -50,10 +50,10 @@ func (r *reader) config() *Config {
 		ReceiveBuffer:  r.bufferSize("replica.socket.receive.buffer.bytes"),
 		FetchBackoff:   r.ms("replica.fetch.backoff.ms"),
 		QuotaWindows:   int(r.long("replication.quota.window.num")),
-		QuotaWindow:    time.Duration(r.long("replication.quota.window.size.seconds")) * time.Second,
+		QuotaWindow:    r.duration("replication.quota.window.size.seconds", time.Second),
 		MoveThreads:    int(r.long("num.replica.alter.log.dirs.threads")),
 		MoveWindows:    int(r.long("alter.log.dirs.replication.quota.window.num")),
-		MoveWindow:     time.Duration(r.long("alter.log.dirs.replication.quota.window.size.seconds")) * time.Second,
+		MoveWindow:     r.duration("alter.log.dirs.replication.quota.window.size.seconds", time.Second),
 	}
 	c.Groups = r.groups()
 	c.Transactions = r.transactions()
@@ -185,9 +185,8 @@ func (r *reader) controller() Controller {
 		UncleanInterval:      r.ms("unclean.leader.election.interval.ms"),
 		FastFailureDetection: r.flag("klamm.fast.failure.detection"),
 	}
-	interval := time.Duration(min(r.long("leader.imbalance.check.interval.seconds"), math.MaxInt64/int64(time.Second))) * time.Second
 	if r.flag("auto.leader.rebalance.enable") {
-		c.RebalanceInterval = interval
+		c.RebalanceInterval = r.duration("leader.imbalance.check.interval.seconds", time.Second)
 	}
 	return c
 }
@@ -219,7 +218,7 @@ func (r *reader) groups() Groups {
 		MaxSessionTimeout:     r.ms("group.max.session.timeout.ms"),
 		MaxSize:               int(r.long("group.max.size")),
 		OffsetMetadataBytes:   int(r.long("offset.metadata.max.bytes")),
-		OffsetsRetention:      time.Duration(r.long("offsets.retention.minutes")) * time.Minute,
+		OffsetsRetention:      r.duration("offsets.retention.minutes", time.Minute),
 		OffsetsCheckInterval:  r.ms("offsets.retention.check.interval.ms"),
 		CommitTimeout:         r.ms("offsets.commit.timeout.ms"),
 		LoadBytes:             int(r.long("offsets.load.buffer.size")),

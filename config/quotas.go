@@ -26,7 +26,7 @@ type QuotaWindow struct {
 
 func (r *reader) quotas() Quotas {
 	window := func(prefix string) QuotaWindow {
-		return QuotaWindow{Num: int(r.long(prefix + "num")), Size: time.Duration(r.long(prefix+"size.seconds")) * time.Second}
+		return QuotaWindow{Num: int(r.long(prefix + "num")), Size: r.duration(prefix+"size.seconds", time.Second)}
 	}
 	return Quotas{Clients: window("quota.window."), Mutations: window("controller.quota.window.")}
 }

@@ -3,13 +3,13 @@ package config
 import (
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // reader returns typed values and collects errors and warnings, so that one
@@ -186,18 +186,13 @@ func (r *reader) list(name string) []string {
 	return items
 }
 
-// ms reads a time. What does not fit into a Duration, such as Kafka's way to
-// say never, becomes the longest one.
-func (r *reader) ms(name string) time.Duration {
-	return milliseconds(r.long(name))
+// duration reads a time. A time that is too long to represent, such as Kafka's way to say never,
+// becomes the longest duration. Every negative number stands for -1.
+func (r *reader) duration(name string, unit time.Duration) time.Duration {
+	return saturate.Duration(max(r.long(name), -1), unit)
 }
 
-func milliseconds(n int64) time.Duration {
-	if n > math.MaxInt64/int64(time.Millisecond) {
-		return math.MaxInt64
-	}
-	return time.Duration(max(n, -1)) * time.Millisecond
-}
+func (r *reader) ms(name string) time.Duration { return r.duration(name, time.Millisecond) }
 
 // positiveMs reads a time that must pass.
 func (r *reader) positiveMs(name string) time.Duration {
@@ -215,7 +210,7 @@ func (r *reader) timeout(name string) time.Duration {
 	}
 	fallback := Layers{}.brokerInt(name)
 	r.warn(name, "expected at least 1; using the default, %d", fallback)
-	return milliseconds(fallback)
+	return saturate.Millis(fallback)
 }
 
 // bufferSize reads the size of a socket buffer. It is -1, the system's choice,

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // Remote is a broker's object store for tiered storage.
@@ -70,7 +72,7 @@ func (l Layers) remoteLimits() RemoteLimits {
 	return RemoteLimits{
 		CopyBytesPerSecond:    l.brokerInt("remote.log.manager.copy.max.bytes.per.second"),
 		FetchBytesPerSecond:   l.brokerInt("remote.log.manager.fetch.max.bytes.per.second"),
-		ListOffsetsTimeout:    milliseconds(l.brokerInt("remote.list.offsets.request.timeout.ms")),
+		ListOffsetsTimeout:    saturate.Millis(l.brokerInt("remote.list.offsets.request.timeout.ms")),
 		FollowerSkipsUploaded: l.brokerParsed("follower.fetch.last.tiered.offset.enable").Bool,
 		Uploads:               uploads,
 	}

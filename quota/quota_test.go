@@ -138,3 +138,15 @@ func TestReplicas(t *testing.T) {
 		}
 	}
 }
+
+func TestLongestWindowStillThrottles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 200 * 365 * 24 * time.Hour
+		r := NewRate(2, size)
+		r.Set(1)
+		r.Add(int(size.Seconds()) + 60)
+		if got := r.Wait().Round(time.Second); got != time.Minute || r.BytesPerSecond() <= 0 {
+			t.Errorf("the wait is %v at %v bytes per second, want a minute", got, r.BytesPerSecond())
+		}
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // Unlimited is the rate of whom nothing holds back.
@@ -33,7 +35,7 @@ type Rate struct {
 // NewRate returns a rate without a limit.
 func NewRate(windows int, size time.Duration) *Rate {
 	return &Rate{
-		window: time.Duration(windows) * size, size: size,
+		window: saturate.Duration(windows, size), size: size,
 		passed: make([]int64, min(windows, mostPassed)), since: time.Now(),
 	}
 }
@@ -92,7 +94,7 @@ func (r *Rate) BytesPerSecond() float64 {
 	for _, bytes := range r.passed {
 		sum += bytes
 	}
-	over := time.Duration(len(r.passed)-1)*r.size + now.Sub(r.since)
+	over := saturate.Add(saturate.Duration(len(r.passed)-1, r.size), now.Sub(r.since))
 	return float64(sum) / max(over, r.size).Seconds()
 }
 

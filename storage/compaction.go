@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage/internal/cleaner"
@@ -210,7 +211,7 @@ func (l *Log) dirtySectionLocked(stable int64, now time.Time) (dirtiness, error)
 				return d, err
 			}
 			if lateMs := now.UnixMilli() - oldest - cfg.MaxLagMs; oldest > 0 && oldest < now.UnixMilli() && lateMs > 0 {
-				d.overdue = max(d.overdue, time.Duration(lateMs)*time.Millisecond)
+				d.overdue = max(d.overdue, saturate.Millis(lateMs))
 			}
 		}
 		d.end, d.dirtyBytes = min(end, stable), d.dirtyBytes+s.Size

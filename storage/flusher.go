@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"sync"
-	"time"
 
 	"github.com/klamm/klamm/internal/base/workqueue"
 	"github.com/klamm/klamm/storage/internal/sharedsync"
@@ -13,10 +12,6 @@ import (
 // timedFlushes is how many logs of a directory are synced at a time for flush.ms. Such syncs are
 // small and mostly wait for the disk: at 5 ms each, this allows 3,200 a second.
 const timedFlushes = 16
-
-// maxFlushMs is the largest flush.ms that fits a duration. With a larger value, such as the default,
-// a log is not synced by time.
-const maxFlushMs = math.MaxInt64 / int64(time.Millisecond)
 
 // flusher syncs the logs of one directory. Rolled segments are large, so they are synced one at a
 // time, and apart from the logs that are due by flush.ms. A log is in the timed queue only from

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/filecache"
 	"github.com/klamm/klamm/internal/logfile/producer"
@@ -266,8 +267,9 @@ func (l *Log) SetConfig(cfg LogConfig) {
 // flushWithinLocked schedules a flush within flush.ms, if that is set and the log has unsynced
 // records.
 func (l *Log) flushWithinLocked() {
-	if l.cfg.FlushMs <= maxFlushMs && l.opts.FlushWithin != nil && l.leo > l.flushedTo {
-		l.opts.FlushWithin(l, time.Duration(l.cfg.FlushMs)*time.Millisecond)
+	within := saturate.Millis(l.cfg.FlushMs)
+	if within < saturate.Never && l.opts.FlushWithin != nil && l.leo > l.flushedTo {
+		l.opts.FlushWithin(l, within)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
@@ -185,7 +186,7 @@ func (c *scrubber) scrubSegment(ctx context.Context, in *inspection) error {
 }
 
 func (c *scrubber) pace(ctx context.Context, bytes int) error {
-	wait.Sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(c.store.cfg.ScrubBytesPerSecond))
+	wait.Sleep(ctx, saturate.Duration(bytes, time.Second)/time.Duration(c.store.cfg.ScrubBytesPerSecond))
 	return ctx.Err()
 }
 

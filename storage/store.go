@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/logfile/filecache"
 	"github.com/klamm/klamm/protocol"
 )
@@ -461,7 +462,7 @@ func (s *Store) deleteLater(d *Dir, path string, cfg LogConfig, open *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.cfg.Now()
-	s.deleted = append(s.deleted, deletion{d, path, now, now.Add(time.Duration(cfg.DeleteDelayMs) * time.Millisecond), open})
+	s.deleted = append(s.deleted, deletion{d, path, now, now.Add(saturate.Millis(cfg.DeleteDelayMs)), open})
 }
 
 // collect returns the offsets of an iterator as a map, or nil for a nil iterator. The iterator

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"iter"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -292,6 +293,28 @@ func TestTruncationLowersTheRecoveryPoint(t *testing.T) {
 			t.Fatalf("recovery points are %q", got)
 		}
 	}
+}
+
+func TestLongestDeleteDelayKeepsADeletedLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg := vfs.NewMem(), storeConfig()
+		cfg.Now = time.Now
+		cfg.LogConfig = func(string) LogConfig {
+			cfg := smallConfig()
+			cfg.DeleteDelayMs = math.MaxInt64
+			return cfg
+		}
+		s := openStore(t, mem, formatDirs(t, mem, "/a"), cfg)
+		_, err := s.Create(tp("x", 0), protocol.UUID{1}, nil)
+		check(t, err)
+		check(t, s.Delete(tp("x", 0)))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		check(t, s.Run(ctx, nil))
+		if got := dirsOf(t, mem, "/a"); len(got) != 1 || !strings.HasSuffix(got[0], deleteDirSuffix) {
+			t.Errorf("a minute after the deletion, the log directory has %q", got)
+		}
+	})
 }
 
 // A deleted log is gone at once, its name is free, and its files go after the

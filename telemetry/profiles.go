@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -84,7 +85,7 @@ func serveSnapshot(w http.ResponseWriter, r *http.Request, profile *pprof.Profil
 
 func serveCPUProfile(w http.ResponseWriter, r *http.Request) {
 	seconds, err := strconv.ParseUint(cmp.Or(r.URL.Query().Get("seconds"), "30"), 10, 16)
-	length := time.Duration(seconds) * time.Second
+	length := saturate.Duration(int64(seconds), time.Second)
 	if err != nil || length == 0 || length > MaxCPUProfile {
 		http.Error(w, fmt.Sprintf("seconds must be from 1 to %.0f", MaxCPUProfile.Seconds()), http.StatusBadRequest)
 		return

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -59,7 +60,7 @@ func (h *DeleteRecords) Handle(_ context.Context, req *server.Request) server.An
 	body := req.Body.(*kmsg.DeleteRecordsRequest)
 	run := &deleteRun{
 		h: h, version: body.Version,
-		deadline: req.Received.Add(time.Duration(body.TimeoutMillis) * time.Millisecond),
+		deadline: req.Received.Add(saturate.Millis(body.TimeoutMillis)),
 	}
 	run.list(body)
 	img := h.images.Image()

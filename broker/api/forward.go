@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -69,7 +70,7 @@ func (a *Admin) forwardAsIs(_ context.Context, req *server.Request) server.Answe
 
 // forwardTimed is forwardAsIs for the APIs whose requests have a timeout.
 func (a *Admin) forwardTimed(_ context.Context, req *server.Request) server.Answer {
-	timeout := time.Duration(req.Body.(kmsg.TimeoutRequest).Timeout()) * time.Millisecond
+	timeout := saturate.Millis(req.Body.(kmsg.TimeoutRequest).Timeout())
 	return a.forward(req, timeout, nil)
 }
 

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -129,7 +130,7 @@ func runLookups(ctx context.Context, lookups []func(context.Context)) {
 
 func (h *ListOffsets) remoteTimeout(body *kmsg.ListOffsetsRequest) time.Duration {
 	if body.Version >= 10 && body.TimeoutMillis > 0 {
-		return time.Duration(body.TimeoutMillis) * time.Millisecond
+		return saturate.Millis(body.TimeoutMillis)
 	}
 	if h.RemoteTimeout == nil {
 		return 0

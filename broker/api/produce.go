@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/fetch"
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -111,7 +112,7 @@ func (h *Produce) Handle(ctx context.Context, req *server.Request) server.Answer
 	body := req.Body.(*kmsg.ProduceRequest)
 	run := &produceRun{
 		h: h, version: body.Version, acks: body.Acks, listener: req.Conn.Listener,
-		deadline: req.Received.Add(time.Duration(body.TimeoutMillis) * time.Millisecond),
+		deadline: req.Received.Add(saturate.Millis(body.TimeoutMillis)),
 	}
 	run.list(body)
 	if err := run.checkTransactions(body); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/internal/share/inflight"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -55,7 +56,7 @@ type acknowledged struct {
 // run, and hold back the other members, during the write.
 func (h *Shares) fetch(ctx context.Context, req *server.Request) server.Answer {
 	body := req.Body.(*kmsg.ShareFetchRequest)
-	deadline := req.Received.Add(time.Duration(body.MaxWaitMillis) * time.Millisecond)
+	deadline := req.Received.Add(saturate.Millis(body.MaxWaitMillis))
 	sessionClosed := h.Service.SessionClosed()
 	session, err := h.fetchSession(ctx, body)
 	if protocol.CodeOf(err) == protocol.ErrShareSessionLimitReached {

@@ -2,11 +2,11 @@ package api
 
 import (
 	"context"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/failure"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -20,7 +20,7 @@ func (a *Admin) createTopics(_ context.Context, req *server.Request) server.Answ
 	for i := range body.Topics {
 		names[i] = body.Topics[i].Topic
 	}
-	timeout := time.Duration(body.TimeoutMillis) * time.Millisecond
+	timeout := saturate.Millis(body.TimeoutMillis)
 	expected := a.expect(true, body.ValidateOnly, names)
 	return closing(expected, a.forward(req, timeout, func(ctx context.Context, resp kmsg.Response) {
 		if expected == nil {
@@ -61,7 +61,7 @@ func (a *Admin) deleteTopics(_ context.Context, req *server.Request) server.Answ
 			names = append(names, known.Name)
 		}
 	}
-	timeout := time.Duration(body.TimeoutMillis) * time.Millisecond
+	timeout := saturate.Millis(body.TimeoutMillis)
 	expected := a.expect(false, false, names)
 	return closing(expected, a.forward(req, timeout, func(ctx context.Context, resp kmsg.Response) {
 		if expected == nil {

@@ -12,6 +12,7 @@ import (
 
 	shared "github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/controller"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/request/clientquota"
 	"github.com/klamm/klamm/internal/wire"
@@ -179,7 +180,7 @@ func direct(h handler) server.Handler {
 // deadline returns when a client's timeout expires. A timeout of 0 or less has already expired, so
 // the request has no effect and gets REQUEST_TIMED_OUT, as in Kafka.
 func (c call) deadline(timeoutMs int32) time.Time {
-	return c.received.Add(time.Duration(timeoutMs) * time.Millisecond)
+	return c.received.Add(saturate.Millis(timeoutMs))
 }
 
 // code returns the error code for a response. An error without a code is logged as a bug.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -46,7 +47,7 @@ func (h *handlers) fetch(_ context.Context, req *server.Request) server.Answer {
 	if ready || body.MaxWaitMillis == 0 {
 		return server.Answer{Response: resp}
 	}
-	deadline := req.Received.Add(time.Duration(body.MaxWaitMillis) * time.Millisecond)
+	deadline := req.Received.Add(saturate.Millis(body.MaxWaitMillis))
 	return server.Answer{Wait: func(ctx context.Context) server.Answer { return f.wait(ctx, resp, deadline) }}
 }
 

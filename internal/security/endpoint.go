@@ -15,6 +15,7 @@ import (
 	franz "github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/security/certs"
 	"github.com/klamm/klamm/internal/security/sasl"
 	"github.com/klamm/klamm/protocol/server"
@@ -191,7 +192,7 @@ func maxSession(settings map[string]string, mechanism string) time.Duration {
 		}
 		return value, ok
 	}}
-	return time.Duration(min(max(own.BrokerInt(key), 0), longestMs)) * time.Millisecond
+	return saturate.Millis(min(max(own.BrokerInt(key), 0), longestMs))
 }
 
 // forServer returns the security of the endpoint's listener, which follows later changes.

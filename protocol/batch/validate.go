@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -254,7 +255,7 @@ func (v *validation) checkTimestamp(i int32, timestamp int64, offsetDelta int) {
 		if age > v.o.TimestampBeforeMs || -age > v.o.TimestampAfterMs {
 			v.badTimestamp = true
 			v.refuse(i, "Timestamp %d of message with offset %d is out of range. The timestamp should be within [%d, %d]",
-				timestamp, v.b.BaseOffset()+int64(offsetDelta), v.o.NowMs-v.o.TimestampBeforeMs, v.o.NowMs+v.o.TimestampAfterMs)
+				timestamp, v.b.BaseOffset()+int64(offsetDelta), v.o.NowMs-v.o.TimestampBeforeMs, saturate.Add(v.o.NowMs, v.o.TimestampAfterMs))
 		}
 		return
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/tlsconn"
 	"github.com/klamm/klamm/protocol"
 )
@@ -123,7 +124,7 @@ func (c *Conn) scheduleRenewal(start time.Time, lifetimeMs int64) {
 	if lifetimeMs <= 0 {
 		return
 	}
-	wait := time.Duration(min(lifetimeMs, longestMs)) * time.Millisecond / 100 * time.Duration(75+rand.IntN(11))
+	wait := saturate.Millis(min(lifetimeMs, longestMs)) / 100 * time.Duration(75+rand.IntN(11))
 	if renewed {
 		wait = max(wait, minRenewInterval)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/reuse"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -312,7 +313,7 @@ func (c *Conn) awaitByte(ctx context.Context) error {
 // setFrameDeadline bounds the time that a frame of n bytes may take.
 func (c *Conn) setFrameDeadline(ctx context.Context, n int) error {
 	c.idleArmed = false
-	return c.setReadDeadline(ctx, time.Now().Add(c.server.cfg.FrameTimeout+time.Duration(n>>20)*time.Second))
+	return c.setReadDeadline(ctx, time.Now().Add(c.server.cfg.FrameTimeout+saturate.Duration(n>>20, time.Second)))
 }
 
 // setReadDeadline sets the deadline of reads, unless ctx has ended: its end

@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/internal/group/grouprecord"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/wire/explain"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -273,7 +274,7 @@ func sessionKey(group, member string) string {
 func joinKey(group string) string { return "join " + group }
 func syncKey(group string) string { return "sync " + group }
 
-func ms(n int32) time.Duration { return time.Duration(n) * time.Millisecond }
+func ms(n int32) time.Duration { return saturate.Millis(n) }
 
 // session restarts a member's session.
 func (t *turn) session(g *group, m *member) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/remote/point"
@@ -172,7 +173,7 @@ func (s *Service) prepare(ctx context.Context, req request) (err error) {
 		close(s.round.replaced)
 	}
 	s.round, r.began = r, time.Now()
-	s.invitedUntil = r.began.Add(3*time.Duration(req.IntervalMs)*time.Millisecond + 2*roundTimeout)
+	s.invitedUntil = r.began.Add(3*saturate.Millis(req.IntervalMs) + 2*roundTimeout)
 	s.attachRecopiesLocked(r)
 	return nil
 }
@@ -193,7 +194,7 @@ func (k key) compare(o key) int {
 }
 
 func (s *Service) holdTransactions(ctx context.Context, r *round, roundTripMs uint32) {
-	r.holdLimit = min(baseHold+holdTrips*time.Duration(roundTripMs)*time.Millisecond, maxHold)
+	r.holdLimit = min(baseHold+holdTrips*saturate.Millis(roundTripMs), maxHold)
 	until := make(chan struct{})
 	r.heldSince, r.resume = time.Now(), sync.OnceFunc(func() { close(until) })
 	time.AfterFunc(r.holdLimit, r.resume)

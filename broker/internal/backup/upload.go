@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/point"
@@ -79,7 +80,7 @@ func (s *Service) write(ctx context.Context, r *round) (out response) {
 	s.mu.Lock()
 	r.opened, out.SettledMs = true, s.requestRecopiesLocked(r, plans)
 	s.mu.Unlock()
-	s.upload(ctx, r.backup, r.TimeMs, plans, max(uploadWindow, time.Duration(r.IntervalMs)*time.Millisecond))
+	s.upload(ctx, r.backup, r.TimeMs, plans, max(uploadWindow, saturate.Millis(r.IntervalMs)))
 	for _, p := range plans {
 		next, err := p.outcome()
 		if next != nil {

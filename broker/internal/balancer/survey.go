@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/cluster/balance"
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
 	"github.com/klamm/klamm/internal/wire"
@@ -108,7 +109,7 @@ func (s *survey) add(id protocol.NodeID, resp *kmsg.DescribeLogDirsResponse) err
 		s.lost[tp] = true
 	}
 	if response.SinceOperatorMs != nil {
-		s.sinceOperator = append(s.sinceOperator, time.Duration(*response.SinceOperatorMs)*time.Millisecond)
+		s.sinceOperator = append(s.sinceOperator, saturate.Millis(*response.SinceOperatorMs))
 	}
 	s.brokers[id] = newDisks(resp.Dirs)
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -190,7 +191,7 @@ func (h *Handler) Handle(_ context.Context, req *server.Request) server.Answer {
 		}
 		return run.respond()
 	}
-	run.deadline = req.Received.Add(time.Duration(body.MaxWaitMillis) * time.Millisecond)
+	run.deadline = req.Received.Add(saturate.Millis(body.MaxWaitMillis))
 	return server.Answer{Wait: run.wait, Brief: run.parkUntil().Sub(req.Received) <= server.BriefWait}
 }
 

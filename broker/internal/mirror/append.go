@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/detach"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -156,7 +157,7 @@ func (p *partition) rememberGap(offset, newestMs int64) {
 	}
 	lateMs := nowMs - sinceMs
 	if lateMs > p.gap.lateMs || !p.hasRecentGap() {
-		p.gap = gap{offset, lateMs, time.Now().Add(p.cfg.SyncInterval + configDelay)}
+		p.gap = gap{offset, lateMs, time.Now().Add(saturate.Add(p.cfg.SyncInterval, configDelay))}
 	}
 }
 

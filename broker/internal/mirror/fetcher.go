@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/internal/peer"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
@@ -154,7 +155,7 @@ func (f *fetcher) round(ctx context.Context, queue []*partition) error {
 		return err
 	}
 	if resp.ThrottleMillis > 0 { // the response may then leave out partitions that have records
-		wait.Sleep(ctx, min(time.Duration(resp.ThrottleMillis)*time.Millisecond, maxThrottle))
+		wait.Sleep(ctx, min(saturate.Millis(resp.ThrottleMillis), maxThrottle))
 	} else {
 		f.respondedMs.Store(sentAt.UnixMilli())
 	}

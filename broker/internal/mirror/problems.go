@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/failure"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
@@ -138,7 +139,7 @@ func (f findings) waitingText(reason string) string {
 
 // hasFailedAgain reports whether a failure of the syncer has outlasted its next attempt.
 func (m *mirror) hasFailedAgain(streak failure.Streak) bool {
-	return streak.Err != nil && time.Since(streak.Since) >= m.cfg.SyncInterval+failureGrace
+	return streak.Err != nil && time.Since(streak.Since) >= saturate.Add(m.cfg.SyncInterval, failureGrace)
 }
 
 // andMore counts the findings that a problem does not name.

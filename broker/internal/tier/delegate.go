@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/remote"
 	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire"
@@ -117,7 +118,7 @@ func (k task) uploadOn(ctx context.Context, follower protocol.NodeID, lost remot
 	u := &delegatedUpload{Base: max(lost.Base, w.Manifest.LogStartOffset), End: lost.End, LastEpoch: storage.EpochAt(w.Manifest.Epochs, lost.End-1)}
 	// Only attempts of one follower are sure to have the same bytes.
 	u.ID = k.t.attempts.idFor(w, content{base: u.Base, end: u.End, meta: sha256.Sum256(fmt.Append(nil, follower))}, w.NextUpload())
-	result, err := k.ask(ctx, follower, u, delegateTimeout+time.Duration(lost.Bytes/minDelegateRate)*time.Second)
+	result, err := k.ask(ctx, follower, u, delegateTimeout+saturate.Duration(lost.Bytes/minDelegateRate, time.Second))
 	s := result.Segment
 	if err != nil {
 		return s, err
@@ -175,8 +176,9 @@ func (k task) uploadDelegated(ctx context.Context, u delegatedUpload, stable int
 	if u.Base >= u.End || u.End > stable || u.ID.Epoch != k.LeaderEpoch || k.Log.EpochFor(u.End-1) != u.LastEpoch {
 		return remote.Segment{}, fmt.Errorf("its log lacks the leader's records at the offsets %d to %d", u.Base, u.End-1)
 	}
-	k.t.keepLocal(keepRounds * k.s.cfg.Interval)
-	defer k.t.keepLocal(keepRounds * k.s.cfg.Interval)
+	keep := saturate.Duration(keepRounds, k.s.cfg.Interval)
+	k.t.keepLocal(keep)
+	defer k.t.keepLocal(keep)
 	if err := k.s.bucketErr(); err != nil {
 		return remote.Segment{}, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/failure"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/remote"
@@ -89,7 +90,7 @@ func (s *Service) UnknownTopics() []protocol.UUID {
 func (s *Service) runSweeps(ctx context.Context) {
 	s.readPending()
 	defer s.savePending()
-	recheck := wait.NewBackoff(s.cfg.Interval, maxRecheckRounds*s.cfg.Interval)
+	recheck := wait.NewBackoff(s.cfg.Interval, saturate.Duration(maxRecheckRounds, s.cfg.Interval))
 	for ctx.Err() == nil {
 		s.savePending()
 		unresolved := s.checkFormerStores(ctx)

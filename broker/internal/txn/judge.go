@@ -6,6 +6,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -53,7 +54,7 @@ func (s *suspect) judge(state *txnstate.Description, now time.Time) (Marker, boo
 	if state.State.Open() && (s.coverStartMs == 0 || s.coverStartMs == state.StartMs) {
 		// The list of partitions only saves questions, because ACLs may have filtered it.
 		s.coverStartMs = state.StartMs
-		s.deadline = time.UnixMilli(state.StartMs).Add(time.Duration(state.TimeoutMs) * time.Millisecond)
+		s.deadline = time.UnixMilli(state.StartMs).Add(saturate.Millis(state.TimeoutMs))
 		if slices.Contains(state.Partitions, s.partition) && s.deadline.After(now) {
 			s.nextCheck = s.deadline
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/kubeapi"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -65,7 +66,7 @@ func (h *Hook) Rollout(ctx context.Context) error {
 		} else if refused.IsZero() {
 			refused = time.Now()
 		}
-		switch timeout := time.Duration(h.TimeoutSeconds) * time.Second; {
+		switch timeout := saturate.Duration(h.TimeoutSeconds, time.Second); {
 		case done:
 			h.Log.Info().Msg("all pods are up to date and ready")
 			return nil
@@ -254,7 +255,7 @@ func (r *rollout) stepWhileReady(ctx context.Context, pods []pod) (done bool, er
 		err := r.finish(ctx, pods)
 		return err == nil, err
 	}
-	if time.Since(r.unsettled) < time.Duration(r.SettleSeconds)*time.Second {
+	if time.Since(r.unsettled) < saturate.Duration(r.SettleSeconds, time.Second) {
 		return false, errors.New("DNS caches may still hold a pod's old address (rollout.settleSeconds)")
 	}
 	if r.Policy == OneAtATime {

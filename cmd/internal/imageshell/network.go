@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"mvdan.cc/sh/v3/interp"
+
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // This file has the two ways in which health checks test a port.
@@ -22,7 +24,7 @@ func nc(args []string, s streams) error {
 		return unsupported("nc -z [-v] [-w SECONDS] HOST PORT")
 	}
 	address := net.JoinHostPort(flags.Arg(0), flags.Arg(1))
-	conn, err := net.DialTimeout("tcp", address, time.Duration(*seconds)*time.Second)
+	conn, err := net.DialTimeout("tcp", address, saturate.Duration(*seconds, time.Second))
 	if err != nil {
 		// Even without -v, the log of a failed health check needs a reason.
 		fmt.Fprintln(s.err, "nc:", err)

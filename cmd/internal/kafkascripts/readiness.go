@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // This file has the scripts that Compose files run only to learn whether a cluster is ready.
@@ -60,7 +62,7 @@ func cub(ctx context.Context, args []string, s Streams) error {
 	if err != nil {
 		return err
 	}
-	c.Timeout = time.Duration(seconds) * time.Second
+	c.Timeout = saturate.Duration(int64(seconds), time.Second)
 	_, err = c.awaitMetadata(ctx, hasBrokers(int(brokers)))
 	return err
 }

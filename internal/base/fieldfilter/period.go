@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // period is the time that a literal stands for. A date stands for its whole day.
@@ -30,7 +31,7 @@ func parsePeriod(text string, now time.Time) (_ period, ok bool) {
 	normalized := grammar.NormalizeTime(strings.TrimSpace(text))
 	for _, unit := range calendarUnits {
 		if start, err := time.Parse(unit.layout, normalized); err == nil {
-			return period{start: start, end: start.AddDate(0, unit.months, 0).Add(time.Duration(unit.hours) * time.Hour)}, true
+			return period{start: start, end: start.AddDate(0, unit.months, 0).Add(saturate.Duration(unit.hours, time.Hour))}, true
 		}
 	}
 	if at, ok := grammar.AbsoluteTime(text); ok {

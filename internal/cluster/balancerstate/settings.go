@@ -6,6 +6,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/metadata"
 )
 
@@ -64,10 +65,10 @@ type Settings struct {
 func SettingsOf(img *metadata.Image) Settings {
 	s := Settings{
 		Mode:           ModeOf(img),
-		ReplaceAfter:   time.Duration(setting(img, config.BalancerReplaceAfterKey).Int) * time.Millisecond,
+		ReplaceAfter:   saturate.Millis(setting(img, config.BalancerReplaceAfterKey).Int),
 		BytesPerSecond: setting(img, config.BalancerRateKey).Int,
 		PausedUntilMs:  setting(img, config.BalancerPausedUntilKey).Int,
-		Interval:       time.Duration(setting(img, config.BalancerIntervalKey).Int) * time.Millisecond,
+		Interval:       saturate.Millis(setting(img, config.BalancerIntervalKey).Int),
 	}
 	if pattern := setting(img, config.BalancerExcludeKey).Text; pattern != "" {
 		s.Exclude, _ = grammar.WholeName(pattern) // setting has compiled it

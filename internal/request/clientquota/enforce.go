@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/request/access"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -93,7 +94,7 @@ func (q *Quotas) report(answer server.Answer, conn *server.Conn, until time.Time
 		}
 		if resp, ok := a.Response.(throttleResponse); ok {
 			ms, _ := resp.Throttle()
-			wait = max(wait, time.Duration(ms)*time.Millisecond)
+			wait = max(wait, saturate.Millis(ms))
 			resp.SetThrottle(millis(wait))
 		} else if len(a.Parts) > 0 {
 			// Only Fetch and ShareFetch encode their own responses, which begin with the throttle time.

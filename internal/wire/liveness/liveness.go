@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
@@ -83,7 +84,7 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 	if len(b)%peerBytes != hangBytes || len(b) > hangBytes+MaxPeers*peerBytes {
 		return Report{}, false
 	}
-	r := Report{DiskHang: time.Duration(binary.BigEndian.Uint32(b)) * time.Millisecond}
+	r := Report{DiskHang: saturate.Millis(binary.BigEndian.Uint32(b))}
 	for b = b[hangBytes:]; len(b) > 0; b = b[peerBytes:] {
 		id, epoch := protocol.NodeID(binary.BigEndian.Uint32(b)), protocol.BrokerEpoch(binary.BigEndian.Uint64(b[4:]))
 		if epoch < 0 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
@@ -109,8 +110,8 @@ func WritesOf(tags *kmsg.Tags) Writes {
 		return Writes{Longest: slowDiskDelay, Waited: slowDiskDelay}
 	case len(b) >= writesSize:
 		return Writes{
-			Longest: time.Duration(binary.BigEndian.Uint32(b[1:])) * time.Millisecond,
-			Waited:  time.Duration(binary.BigEndian.Uint32(b[5:])) * time.Millisecond,
+			Longest: saturate.Millis(binary.BigEndian.Uint32(b[1:])),
+			Waited:  saturate.Millis(binary.BigEndian.Uint32(b[5:])),
 		}
 	}
 	return Writes{}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -46,7 +47,7 @@ func (t *turn) add(e Add) error {
 // began the transaction said.
 func (x *transaction) timeoutTimer(id string, now time.Time) coordinator.Timer {
 	elapsed := max(0, now.Sub(time.UnixMilli(x.startMs)))
-	left := time.Duration(x.timeoutMs)*time.Millisecond - elapsed
+	left := saturate.Millis(x.timeoutMs) - elapsed
 	if x.retired {
 		left = 0
 	}

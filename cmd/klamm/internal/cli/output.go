@@ -16,6 +16,7 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/manual"
 )
@@ -135,7 +136,7 @@ func OrDash(n int64) string {
 
 // FormatMillis formats a duration that is negative if it is not known.
 func FormatMillis(ms int64) string {
-	d := time.Duration(ms) * time.Millisecond
+	d := saturate.Millis(ms)
 	switch {
 	case ms < 0:
 		return "-"

@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/manual"
 )
 
@@ -88,7 +89,7 @@ func printHealth(w io.Writer, h *admin.Health) error {
 	if b := h.Backup; b != nil && b.AtomicMs == 0 {
 		table.Row("backup", "no atomic recovery point")
 	} else if b != nil {
-		table.Row("backup", fmt.Sprintf("the newest atomic recovery point is %v old", (time.Duration(b.AgeMs)*time.Millisecond).Round(time.Second)))
+		table.Row("backup", fmt.Sprintf("the newest atomic recovery point is %v old", saturate.Millis(b.AgeMs).Round(time.Second)))
 	}
 	table.Notes("problem", h.Problems)
 	table.Notes("warning", h.Warnings)

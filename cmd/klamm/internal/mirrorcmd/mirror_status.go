@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 )
@@ -149,5 +150,5 @@ func roughly(ms int64) string {
 	case ms < 1000:
 		return fmt.Sprintf("%.1fs", float64(ms)/1000)
 	}
-	return (time.Duration(ms) * time.Millisecond).Round(time.Second).String()
+	return saturate.Millis(ms).Round(time.Second).String()
 }

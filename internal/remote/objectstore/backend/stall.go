@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
@@ -72,7 +73,7 @@ func (p *patience) watch(ctx context.Context, pool http.RoundTripper) roundTripp
 	return func(request *http.Request) (*http.Response, error) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		stretch := p.stretchFor(request)
-		usual := objectstore.StallTimeout + time.Duration(request.ContentLength/forwardRate)*time.Second
+		usual := objectstore.StallTimeout + saturate.Duration(request.ContentLength/forwardRate, time.Second)
 		stall := newStallTimer(cancel, stretch.of(usual))
 		defer stall.Stop()
 		request = request.WithContext(ctx)

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/klamm/klamm/internal/base/saturate"
 )
 
 // unsecuredValidator is Kafka's default validator, which is meant for development: it accepts
@@ -45,7 +47,7 @@ func newUnsecuredValidator(c Config) (*unsecuredValidator, error) {
 		subjectClaim:  c.option("unsecuredValidatorPrincipalClaimName", "sub"),
 		scopeClaim:    c.option("unsecuredValidatorScopeClaimName", "scope"),
 		requiredScope: strings.Fields(c.Options["unsecuredValidatorRequiredScope"]),
-		skew:          time.Duration(skew) * time.Millisecond,
+		skew:          saturate.Millis(int64(skew)),
 	}, nil
 }
 
