@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -374,8 +375,8 @@ func TestQueueIsBoundedByBytes(t *testing.T) {
 		w.join(1, 'a')
 		large := func(bytes int) *kmsg.CreateTopicsRequest {
 			req := creation(1, "large")
-			value := strings.Repeat("x", bytes)
-			req.Topics[0].Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms", Value: &value}}
+			req.UnknownTags.Set(1, make([]byte, bytes))
+			req.Version = 7
 			req.ValidateOnly = true
 			return req
 		}
@@ -413,21 +414,22 @@ func TestLargeRequestsCountInTheQueue(t *testing.T) {
 		w.log.Hold()
 		w.create(1, "in-flight")
 		synctest.Wait()
-		large := strings.Repeat("x", 1<<20)
+		const names = 64
+		large := strings.Repeat("x", 1<<20/names)
 		update := kmsg.NewPtrUpdateFeaturesRequest()
-		update.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: large}}
+		update.FeatureUpdates = slices.Repeat([]kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: large}}, names)
 		assign := kmsg.NewPtrAssignReplicasToDirsRequest()
 		assign.Directories = []kmsg.AssignReplicasToDirsRequestDirectory{{
 			Topics: []kmsg.AssignReplicasToDirsRequestDirectoryTopic{{Partitions: make([]kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition, 1<<20)}},
 		}}
 		broker := kmsg.NewPtrBrokerRegistrationRequest()
-		broker.ClusterID = large
+		broker.Listeners = slices.Repeat([]kmsg.BrokerRegistrationRequestListener{{Name: large}}, names)
 		controller := kmsg.NewPtrControllerRegistrationRequest()
-		controller.Listeners = []kmsg.ControllerRegistrationRequestListener{{Name: large}}
+		controller.Listeners = slices.Repeat([]kmsg.ControllerRegistrationRequestListener{{Name: large}}, names)
 		alter := kmsg.NewPtrAlterPartitionRequest()
 		alter.Topics = []kmsg.AlterPartitionRequestTopic{{Partitions: make([]kmsg.AlterPartitionRequestTopicPartition, 1<<20)}}
 		elect := kmsg.NewPtrElectLeadersRequest()
-		elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: large}}
+		elect.Topics = slices.Repeat([]kmsg.ElectLeadersRequestTopic{{Topic: large}}, names)
 		for name, submit := range map[string]func(){
 			"UpdateFeatures":         func() { w.c.UpdateFeatures(update, "", soon()) },
 			"AssignReplicasToDirs":   func() { w.c.AssignReplicasToDirs(assign, soon()) },
@@ -435,7 +437,9 @@ func TestLargeRequestsCountInTheQueue(t *testing.T) {
 			"ControllerRegistration": func() { w.c.RegisterController(controller, soon()) },
 			"AlterPartition":         func() { w.c.AlterPartition(alter, soon()) },
 			"ElectLeaders":           func() { w.c.ElectLeaders(elect, "", soon()) },
-			"DeleteTopics":           func() { w.c.DeleteTopics(&kmsg.DeleteTopicsRequest{TopicNames: []string{large}}, "", soon()) },
+			"DeleteTopics": func() {
+				w.c.DeleteTopics(&kmsg.DeleteTopicsRequest{TopicNames: slices.Repeat([]string{large}, names)}, "", soon())
+			},
 		} {
 			before := w.c.bytes
 			if submit(); w.c.bytes-before < 1<<20 {

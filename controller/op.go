@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"context"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/cluster/balancerstate"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
 )
@@ -63,17 +65,21 @@ type decision struct {
 const maxPrincipal = 256
 
 // wireSize returns the encoded size of a request. It takes a few times as much in memory.
+// A request that cannot be encoded counts as larger than every limit.
 func wireSize(req kmsg.Request) int {
 	buf, _ := scratch.Get().(*[]byte)
 	if buf == nil {
 		buf = new([]byte)
 	}
-	*buf = req.AppendTo((*buf)[:0])
-	size := len(*buf)
-	if cap(*buf) <= 64<<10 {
+	encoded, err := wire.Append((*buf)[:0], req)
+	if err != nil {
+		return math.MaxInt32
+	}
+	if cap(encoded) <= 64<<10 {
+		*buf = encoded
 		scratch.Put(buf)
 	}
-	return size
+	return len(encoded)
 }
 
 var scratch sync.Pool // of *[]byte

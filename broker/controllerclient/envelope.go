@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -32,6 +33,7 @@ type Forwarded struct {
 	envelope *kmsg.EnvelopeRequest
 	response kmsg.Response // in the request's version; Forward decodes into it
 	flexible bool
+	err      error // says why the request could not be encoded
 }
 
 // Wrap puts a client's request into an envelope (KIP-590). The envelope holds the request with its
@@ -48,8 +50,11 @@ func Wrap(req kmsg.Request, from Origin) *Forwarded {
 	principal.Type, principal.Name, principal.TokenAuthenticated = from.PrincipalType, from.PrincipalName, from.TokenAuthenticated
 
 	env := kmsg.NewPtrEnvelopeRequest()
-	env.RequestData = data[4:] // without the frame's size
 	env.RequestPrincipal = principal.AppendTo(nil)
+	if data == nil || env.RequestPrincipal == nil {
+		return &Forwarded{err: protocol.Errorf(protocol.ErrInvalidRequest, "cannot forward the request with its principal: %v", wire.ErrUnencodable)}
+	}
+	env.RequestData = data[4:] // without the frame's size
 	env.ClientHostAddress = from.Host
 	resp := req.ResponseKind()
 	resp.SetVersion(req.GetVersion())
@@ -58,6 +63,9 @@ func Wrap(req kmsg.Request, from Origin) *Forwarded {
 
 // Forward sends a wrapped request and returns the response to the inner request.
 func (c *Client) Forward(ctx context.Context, f *Forwarded) (kmsg.Response, error) {
+	if f.err != nil {
+		return nil, f.err
+	}
 	if f.own != nil {
 		return c.Do(ctx, f.own)
 	}

@@ -4,18 +4,32 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 	"github.com/klamm/klamm/storage"
 )
 
+// ValueRecord returns the record that gives a key a value. kmsg returns nil for a value that it cannot encode, which
+// would be stored as a tombstone. The record then has no key either, so that its outcome fails.
+func ValueRecord(key, value []byte) Record {
+	if value == nil {
+		return Record{}
+	}
+	return Record{Key: key, Value: value}
+}
+
 // append appends the records of an outcome and has them replayed. Records that
 // may be split go in as many batches as they need; when one fails, those before
 // it stay.
 func (s *shard) append(o *Outcome) error {
+	if slices.ContainsFunc(o.Records, func(r Record) bool { return r.Key == nil }) {
+		return fmt.Errorf("append a record without a key: %w", wire.ErrUnencodable)
+	}
 	now := time.Now().UnixMilli()
 	maxBytes := s.replica.Config().MaxMessageBytes
 	options := batch.Options{Codec: s.cfg.Codec, Producer: o.Producer, Transactional: o.Producer != nil}

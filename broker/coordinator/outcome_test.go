@@ -2,10 +2,13 @@ package coordinator
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -126,6 +129,15 @@ func TestRecordsBeyondTheSizeOfABatchMustBeSplitOrMandatory(t *testing.T) {
 		// The batches before a failed one stay, and none follows it.
 		w.expect(Outcome{Records: []Record{one("c"), sized("d", maxBatch), one("e")}, Split: true}, "UNKNOWN_SERVER_ERROR")
 		w.expectReplayed("a@0 b@1 a@2 b@3 c@4")
+	})
+}
+
+func TestValueThatCannotBeEncodedIsNotStoredAsATombstone(t *testing.T) {
+	withObedientMachine(t, func(t *testing.T, w *obedientWorld) {
+		value := kmsg.OffsetCommitValue{Metadata: strings.Repeat("m", math.MaxInt16+1)}
+		w.expect(Outcome{Records: []Record{one("a"), ValueRecord([]byte("b"), value.AppendTo(nil))}, Split: true}, "UNKNOWN_SERVER_ERROR")
+		w.expect(Outcome{Records: []Record{one("c")}}, "done")
+		w.expectReplayed("c@0")
 	})
 }
 

@@ -33,8 +33,8 @@ func (h *handlers) envelope(ctx context.Context, outer *server.Request) server.A
 		}
 		outer.CountForwarded(req, a.Response)
 		a.Response.SetVersion(req.Version)
-		data := protocol.AppendResponseHeader(nil, req.Key, req.Version, req.CorrelationID)
-		return server.Answer{Response: envelopeResponse(a.Response.AppendTo(data), nil)}
+		header := protocol.AppendResponseHeader(nil, req.Key, req.Version, req.CorrelationID)
+		return server.Answer{Response: envelopeResponse(wire.AppendResponse(header, a.Response))}
 	})
 }
 

@@ -37,7 +37,7 @@ var overloads = []struct {
 		s.exchange(&kmsg.DescribeConfigsRequest{Version: 3, IncludeSynonyms: true, Resources: slices.Repeat(broker, 20_000)})
 	}},
 	{"long group ID", func(s *smallNode) {
-		s.mustClose(commitOf(8, strings.Repeat("g", 40_000), 1))
+		s.mustClose(requests.WithTooLongString(commitOf(8, requests.TooLong, 1)))
 		resp := mustServe[*kmsg.OffsetCommitResponse](s, commitOf(7, strings.Repeat("g", 30_000), 10_000))
 		if code := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrInvalidCommitOffsetSize {
 			s.T.Errorf("commit of 300 MB: %v", code)

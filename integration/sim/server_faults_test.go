@@ -9,13 +9,13 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/integration/internal/simnet"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
@@ -69,7 +69,8 @@ var invalidFrames = map[string]func(v *visitor) []byte{
 		return probe{req: &kmsg.DescribeGroupsRequest{Version: 5, Groups: make([]string, 17_000)}}.frame(0, forbidden)
 	},
 	"too long a string": func(*visitor) []byte {
-		return probe{req: &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{strings.Repeat("x", 40_000)}}}.frame(0, forbidden)
+		req := &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{requests.TooLong}}
+		return probe{req: requests.WithTooLongString(req)}.frame(0, forbidden)
 	},
 }
 

@@ -9,9 +9,9 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // request, such as trailing bytes or the earlier values of a repeated tag. A queue that counts encoded
 // sizes would not see that memory.
 func Compact(req kmsg.Request, bufferBytes int) (kmsg.Request, error) {
-	encoded := req.AppendTo(nil)
-	if 2*len(encoded) >= bufferBytes {
-		return req, nil
+	encoded, err := Append(nil, req)
+	if err != nil || 2*len(encoded) >= bufferBytes {
+		return req, err
 	}
 	compact := kmsg.RequestForKey(req.Key())
 	compact.SetVersion(req.GetVersion())

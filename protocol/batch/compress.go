@@ -62,7 +62,7 @@ func Compress(codec Codec, level int, dst, src []byte) ([]byte, error) {
 		defer lz4Writers[i].Put(w)
 		return writeAll(w, dst, src)
 	case CodecZstd:
-		w, err := zstdWriters[zstd.EncoderLevelFromZstd(level)]()
+		w, err := zstdWriters[zstdEffort(level)]()
 		if err != nil {
 			return nil, err
 		}
@@ -88,6 +88,12 @@ var (
 		return all
 	}()
 )
+
+// zstdEffort returns the library's level for one of Kafka's. It leaves out the highest, because each of its encoders
+// takes 100 MB, and up to 40 times as long.
+func zstdEffort(level int) zstd.EncoderLevel {
+	return min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression)
+}
 
 var lz4Levels = [...]lz4.CompressionLevel{
 	lz4.Fast, lz4.Level1, lz4.Level2, lz4.Level3, lz4.Level4, lz4.Level5, lz4.Level6, lz4.Level7, lz4.Level8, lz4.Level9,

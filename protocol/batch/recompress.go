@@ -99,7 +99,7 @@ func newStreamEncoder(dst io.Writer, codec Codec, level int) (io.Writer, error) 
 		w.Reset(dst)
 		return w, nil
 	case CodecZstd:
-		return zstd.NewWriter(dst, zstd.WithEncoderLevel(zstd.EncoderLevelFromZstd(level)),
+		return zstd.NewWriter(dst, zstd.WithEncoderLevel(zstdEffort(level)),
 			zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(smallBatch), zstd.WithLowerEncoderMem(true))
 	default:
 		return nil, fmt.Errorf("%s is unknown", codec)

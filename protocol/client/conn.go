@@ -19,6 +19,7 @@ import (
 	"github.com/klamm/klamm/internal/base/dial"
 	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/internal/base/tlsconn"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -230,7 +231,10 @@ func (c *Conn) roundTrip(ctx context.Context, req kmsg.Request, resp kmsg.Respon
 	defer requestBuffers.Put(buffer)
 	frame := buffer[:4]
 	frame = protocol.AppendRequestHeader(frame, req.Key(), req.GetVersion(), id, c.cfg.ClientID)
-	frame = req.AppendTo(frame)
+	if frame, err = wire.Append(frame, req); err != nil {
+		c.forget(id)
+		return err
+	}
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
 	if err := write(ctx, frame); err != nil {
 		c.forget(id)

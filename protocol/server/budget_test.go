@@ -90,10 +90,20 @@ func TestSteadySenderKeepsItsMemory(t *testing.T) {
 	})
 }
 
+// tooLongName is a request for one topic whose name has 32,768 bytes, which kmsg does not encode.
+type tooLongName struct{ kmsg.Request }
+
+func (r tooLongName) AppendTo(dst []byte) []byte {
+	encode := func(nameBytes int) []byte {
+		return append(binary.AppendUvarint(nil, uint64(nameBytes)+1), strings.Repeat("x", nameBytes)...)
+	}
+	return append(dst, bytes.Replace(metadataFor("xxx", 1).AppendTo(nil), encode(3), encode(math.MaxInt16+1), 1)...)
+}
+
 func TestOversizedRequestsCloseTheirConnection(t *testing.T) {
 	_, addr := start(t, Config{MaxRequestMemory: 16 << 20}, metadata(amplify))
 	for name, pair := range map[string][2]kmsg.Request{
-		"string":    {metadataFor(strings.Repeat("x", math.MaxInt16), 1), metadataFor(strings.Repeat("x", math.MaxInt16+1), 1)},
+		"string":    {metadataFor(strings.Repeat("x", math.MaxInt16), 1), tooLongName{metadataFor("", 1)}},
 		"entries":   {metadataFor("t", 16_384), metadataFor("t", 16_385)},
 		"structure": {metadataFor(strings.Repeat("x", 1000), 200), metadataFor(strings.Repeat("x", 1000), 220)},
 		"response":  {metadataFor("large", 270), metadataFor("large", 290)},

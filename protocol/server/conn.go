@@ -15,6 +15,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/tlsconn"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -207,6 +208,8 @@ func (c *Conn) abort() {
 func (c *Conn) logEnd(err error) {
 	if errors.Is(err, errUnreadable) {
 		c.log.Warn().Err(err).Msg("closed the connection after an invalid request")
+	} else if errors.Is(err, wire.ErrUnencodable) {
+		c.log.Warn().Err(err).Msg("closed the connection because its response cannot be encoded")
 	} else if e := c.log.Debug(); e.Enabled() {
 		e.Err(err).Msg("connection closed")
 	}

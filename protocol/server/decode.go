@@ -43,7 +43,7 @@ func (c *Conn) decode(ctx context.Context, req *Request, body []byte) (*lease, e
 	s := measure(req.Body, math.MaxInt64)
 	switch {
 	case s.longestString > math.MaxInt16:
-		// Kafka cannot read such a string, and kmsg would encode it with a wrong length.
+		// Kafka cannot read such a string, and kmsg cannot encode it in a response or a record.
 		return nil, tooLarge(req.Key, "bytes in one string", int64(s.longestString), math.MaxInt16)
 	case s.entries > cfg.entryLimit():
 		return nil, tooLarge(req.Key, "array entries", s.entries, cfg.entryLimit())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/internal/base/turns"
 	"github.com/klamm/klamm/internal/base/wait"
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -136,7 +137,9 @@ func (c *Conn) add(ctx context.Context, p *pending) error {
 	head = protocol.AppendResponseHeader(head, p.key, p.version, p.correlationID)
 	if a.Response != nil {
 		a.Response.SetVersion(p.version)
-		head = a.Response.AppendTo(head)
+		if head, err = wire.AppendResponse(head, a.Response); err != nil {
+			return err
+		}
 		a.Response = nil // not kept during a slow write
 	}
 	p.endListing()

@@ -66,7 +66,7 @@ func offsetRecord(group, topic string, partition int32, o offset) coordinator.Re
 	o.origin.setTags(&value)
 	clusterstate.SetLossEpoch(&value, o.lossEpoch)
 	encoded := value.AppendTo(make([]byte, 0, offsetValueOverhead+len(o.metadata)))
-	return coordinator.Record{Key: offsetRecordKey(group, topic, partition), Value: encoded}
+	return coordinator.ValueRecord(offsetRecordKey(group, topic, partition), encoded)
 }
 
 func offsetTombstone(group, topic string, partition int32) coordinator.Record {
@@ -85,7 +85,7 @@ func groupTombstone(name string) coordinator.Record {
 // foundedRecord says no more than that a group exists.
 func foundedRecord(g *group) coordinator.Record {
 	value := kmsg.GroupMetadataValue{Version: groupValue, CurrentStateTimestamp: g.sinceMs}
-	return coordinator.Record{Key: groupRecordKey(g.name), Value: value.AppendTo(nil)}
+	return coordinator.ValueRecord(groupRecordKey(g.name), value.AppendTo(nil))
 }
 
 // groupRecord is a generation of a group. assignment may be nil where there are
@@ -105,7 +105,7 @@ func groupRecord(g *group, assignment func(*member) []byte) coordinator.Record {
 		r.Subscription, r.Assignment = m.metadata(g.protocolName()), assignment(m)
 		value.Members = append(value.Members, r)
 	}
-	return coordinator.Record{Key: groupRecordKey(g.name), Value: value.AppendTo(nil)}
+	return coordinator.ValueRecord(groupRecordKey(g.name), value.AppendTo(nil))
 }
 
 // Replay implements coordinator.Machine. It logs and skips a record that it cannot

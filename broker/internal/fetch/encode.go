@@ -3,6 +3,7 @@ package fetch
 import (
 	"encoding/binary"
 
+	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -83,7 +84,11 @@ func (w *Encoder) UUID(id protocol.UUID) { w.buf = append(w.buf, id[:]...) }
 // Result writes an error code and its message.
 func (w *Encoder) Result(err error) {
 	w.Int16(int16(protocol.CodeOf(err)))
-	w.nullableString(protocol.MessageOf(err))
+	message := protocol.MessageOf(err)
+	if message != nil {
+		message = new(wire.ShortenMessage(*message))
+	}
+	w.nullableString(message)
 }
 
 // Length writes the length of an array or of bytes.

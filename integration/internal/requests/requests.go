@@ -4,6 +4,8 @@
 package requests
 
 import (
+	"bytes"
+	"encoding/binary"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -190,4 +192,17 @@ func Partitions(count int32) (all []int32) {
 		all = append(all, partition)
 	}
 	return all
+}
+
+// TooLong stands for a string of 40,000 bytes in a request that is passed to WithTooLongString.
+const TooLong = "(too long)"
+
+// WithTooLongString returns a request that kmsg would refuse to encode. Its version must be flexible.
+func WithTooLongString(req kmsg.Request) kmsg.Request { return withTooLongString{req} }
+
+type withTooLongString struct{ kmsg.Request }
+
+func (r withTooLongString) AppendTo(dst []byte) []byte {
+	encode := func(text string) []byte { return append(binary.AppendUvarint(nil, uint64(len(text))+1), text...) }
+	return append(dst, bytes.ReplaceAll(r.Request.AppendTo(nil), encode(TooLong), encode(strings.Repeat("x", 40_000)))...)
 }

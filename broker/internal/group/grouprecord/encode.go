@@ -24,7 +24,8 @@ func appendValue(p []byte, v reflect.Value) []byte {
 	case reflect.Int64:
 		return kbin.AppendInt64(p, v.Int())
 	case reflect.String:
-		return kbin.AppendCompactString(p, v.String())
+		// kbin.AppendCompactString would leave out a string of over 32,767 bytes, which an old release may have stored.
+		return kbin.AppendCompactBytes(p, []byte(v.String()))
 	case reflect.Array:
 		return append(p, v.Bytes()...)
 	case reflect.Slice:

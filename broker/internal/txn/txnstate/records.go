@@ -58,7 +58,7 @@ func (x *transaction) record(id string, level int16) coordinator.Record {
 	for topic, partitions := range protocol.ByTopic(x.partitions) {
 		value.Topics = append(value.Topics, kmsg.TxnMetadataValueTopic{Topic: topic, Partitions: partitions})
 	}
-	return coordinator.Record{Key: recordKey(id), Value: value.AppendTo(make([]byte, 0, 128))}
+	return coordinator.ValueRecord(recordKey(id), value.AppendTo(make([]byte, 0, 128)))
 }
 
 func decodeValue(raw []byte) (transaction, error) {
