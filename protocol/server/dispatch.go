@@ -153,16 +153,23 @@ func (c *Conn) internClientID(id []byte) string {
 	return c.clientID
 }
 
-// awaitWritten waits until all answers so far have been written. The writer
-// disposes of what it cannot write, so this ends. Where it had to wait and ctx has
-// ended meanwhile, the client is not heard any more.
+// hangupCheckInterval is how often a reader that waits for earlier responses checks whether its client has left.
+// Ordinary waits are shorter, so a client that closes its side after its last request is still served.
+const hangupCheckInterval = 10 * time.Second
+
+// awaitWritten waits until all responses so far have been written. The writer disposes of those that it cannot
+// write, so this ends. It returns an error if ctx has ended during the wait.
 func (c *Conn) awaitWritten(ctx context.Context) error {
 	if c.unanswered.Load() == 0 {
 		c.ahead = true
 		return nil
 	}
 	for c.unanswered.Load() > 0 {
-		<-c.written
+		// Nothing reads from the connection meanwhile, and a request may ask to wait for weeks.
+		if !wait.ReceiveWithin(context.Background(), c.written, hangupCheckInterval) && c.hasLeft() {
+			c.clientGone.Store(true)
+			c.cancel()
+		}
 	}
 	c.ahead = true
 	return ctx.Err()
