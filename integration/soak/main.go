@@ -7,7 +7,7 @@
 //	soak parts                  prints what each part runs, and which code it covers
 //
 // parts.go has the table of parts. schedule.go orders them and applies the budget, run.go runs a part
-// and judges it, and results.go stores the rows. docs/internals/testing.md explains the results.
+// and judges it, and results.go stores the rows. README.md explains the results.
 package main
 
 import (
