@@ -52,7 +52,7 @@ test: ## unit and datadriven tests
 
 # These tests repeat one goroutine's work thousands of times. The race detector has nothing to
 # find in them, and makes them ten times slower.
-EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|EachDiskErrorIsReportedAndLosesNothing|PowerCutAtEvery(Change|WriteOfATrim|StepOfAResumePoint)|ResumePointsChangeNoResult|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing|DiscardKeepsTheOutcomesOfIntactRecords|WhatWouldExhaustMemoryStaysUndecodedWithTheReason|OrdinaryProtobufOfTheDefaultSizeIsDecodedAndEncoded)$$
+EXHAUSTIVE := ^Test(NoSpaceAtEveryWrite|EachDiskErrorIsReportedAndLosesNothing|PowerCutAtEvery(Change|WriteOfATrim|StepOfAResumePoint)|ResumePointsChangeNoResult|CheckAcceptsAKillAtAnyWrite|MissingSegmentsAreRepairedInPieces|OffsetForTimestamp|CheckBolt(Noise)?|Levels|RecompressionStreams|ClaimedLengthsAllocateNothing|DiscardKeepsTheOutcomesOfIntactRecords|WhatWouldExhaustMemoryStaysUndecodedWithTheReason|OrdinaryProtobufOfTheDefaultSizeIsDecodedAndEncoded|EveryFieldOfEveryRequestAtItsExtremes|TopicsWithTheirKeysAtTheirExtremes|CleanerGetsPastAHugeCompressedKey)$$
 # By default, each test binary sleeps for a second before it exits. A goroutine that outlives the tests needs less.
 # The threshold makes the detector clear its memory in place, which saves the page faults of mapping it again.
 RACE := CGO_ENABLED=1 GORACE="atexit_sleep_ms=100 clear_shadow_mmap_threshold=16777216 $$GORACE" $(TEST) -race

@@ -54,7 +54,7 @@ func FuzzRequests(f *testing.F) {
 			w.sweep(t)
 			id = w.topic(t, "t")
 		}
-		w.try(t, kind, key, version, body)
+		w.try(t, kind, "test", key, version, body)
 		if key == keyDeleteTopics {
 			id = w.topic(t, "t")
 		}
@@ -64,15 +64,19 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// try sends a request and checks the response. An ApiVersions request follows it, whose response
-// shows that the first has been handled.
-func (w *world) try(t *testing.T, kind protocol.ListenerKind, key, version int16, request []byte) {
+// try sends a request and checks the response. A Produce may have none, so an ApiVersions request
+// follows it, whose response shows that the first has been handled.
+func (w *world) try(t *testing.T, kind protocol.ListenerKind, clientID string, key, version int16, request []byte) {
 	nc, err := net.Dial("tcp", w.address(kind))
 	if err != nil {
 		t.Fatalf("the node is gone: %v", err)
 	}
 	defer nc.Close()
-	_, err = nc.Write(append(frame(key, version, 1, request), frame(protocol.KeyAPIVersions, 0, 2, nil)...))
+	frames := frameFrom(clientID, key, version, 1, request)
+	if key == protocol.KeyProduce {
+		frames = append(frames, frame(protocol.KeyAPIVersions, 0, 2, nil)...)
+	}
+	_, err = nc.Write(frames)
 	check(t, err)
 	// A request may wait for its timeout or for another client. Half-closing the connection ends
 	// it.
@@ -96,7 +100,7 @@ func (w *world) try(t *testing.T, kind protocol.ListenerKind, key, version int16
 		err = resp.ReadFrom(rest)
 	}
 	if info, _ := protocol.API(key); err != nil && version >= info.Min && version <= info.Max {
-		t.Fatalf("key %d version %d: response % x: %v", key, version, response, err)
+		t.Fatalf("key %d version %d: response %.200x: %v", key, version, response, err)
 	}
 }
 

@@ -29,10 +29,14 @@ import (
 
 // world is a whole node in this process.
 type world struct {
-	broker, controller string // addresses
+	broker, controller string   // addresses
+	lines              []string // of the node's file
+	config             *config.Config
 	node               *node
 	onLog              func(w *world, line string)
 	ended              chan error
+	end                func() error // stops the node, and returns its error once
+	stop               func()       // is like end, but fails the test after an error
 
 	mu     sync.Mutex
 	errors []string // log lines at level error and above
@@ -73,25 +77,52 @@ func startWatchedWorld(t testing.TB, onLog func(w *world, line string), settings
 // start formats a directory and runs a node on it until the test ends.
 func (w *world) start(t testing.TB, id protocol.NodeID, dir string, lines []string) {
 	t.Helper()
-	props, err := properties.Parse(strings.NewReader(strings.Join(lines, "\n")))
-	check(t, err)
-	cfg, err := config.Parse("test", props)
+	w.lines = lines
+	cfg, err := parseLines(lines)
 	check(t, err)
 	metadata := filepath.Join(dir, protocol.MetadataTopic+"-0")
 	check(t, os.MkdirAll(metadata, 0o755))
 	check(t, snapshot.WriteBootstrap(vfs.OS(), metadata, 0, snapshot.Quorum{}, testFeatures()))
 	meta := storage.MetaProperties{ClusterID: "test", NodeID: id, DirectoryID: protocol.NewUUID()}
 	check(t, storage.Format(vfs.OS(), dir, meta, time.Now()))
+	w.run(t, cfg)
+}
 
+func parseLines(lines []string) (*config.Config, error) {
+	props, err := properties.Parse(strings.NewReader(strings.Join(lines, "\n")))
+	if err != nil {
+		return nil, err
+	}
+	return config.Parse("test", props)
+}
+
+// restart stops the node, and runs it again on its files.
+func (w *world) restart(t testing.TB) {
+	t.Helper()
+	w.stop()
+	w.run(t, w.config)
+	w.awaitPort(t)
+}
+
+func (w *world) run(t testing.TB, cfg *config.Config) {
+	w.config = cfg
 	ctx, cancel := context.WithCancel(context.Background())
 	w.node = newNode(cfg, Options{Log: zerolog.New(w).Level(zerolog.InfoLevel)})
 	go func() { w.ended <- w.node.run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-w.ended; err != nil {
+	var once sync.Once
+	end := func() (err error) {
+		once.Do(func() {
+			cancel()
+			err = <-w.ended
+		})
+		return err
+	}
+	w.end, w.stop = end, func() {
+		if err := end(); err != nil {
 			t.Error(err)
 		}
-	})
+	}
+	t.Cleanup(w.stop)
 }
 
 func testFeatures() []record.Record {
@@ -155,6 +186,7 @@ func (w *world) awaitPort(t testing.TB) {
 		}
 		select {
 		case err := <-w.ended:
+			w.ended <- nil // for stop
 			t.Fatalf("the node ended: %v", err)
 		default:
 		}
@@ -170,11 +202,15 @@ func (w *world) address(kind protocol.ListenerKind) string {
 
 // frame adds the size and header to a request body.
 func frame(key, version int16, id int32, body []byte) []byte {
+	return frameFrom("test", key, version, id, body)
+}
+
+func frameFrom(clientID string, key, version int16, id int32, body []byte) []byte {
 	out := []byte{0, 0, 0, 0}
 	out = binary.BigEndian.AppendUint16(out, uint16(key))
 	out = binary.BigEndian.AppendUint16(out, uint16(version))
 	out = binary.BigEndian.AppendUint32(out, uint32(id))
-	out = append(out, 0, 4, 't', 'e', 's', 't') // client ID
+	out = append(binary.BigEndian.AppendUint16(out, uint16(len(clientID))), clientID...)
 	if info, ok := protocol.API(key); ok && info.IsFlexible(version) {
 		out = append(out, 0) // no tags
 	}
@@ -214,16 +250,42 @@ func (w *world) request(t testing.TB, kind protocol.ListenerKind, req kmsg.Reque
 	check(t, err)
 	defer nc.Close()
 	check(t, nc.SetDeadline(time.Now().Add(time.Minute)))
-	_, err = nc.Write(frame(req.Key(), req.GetVersion(), 1, req.AppendTo(nil)))
+	resp, err := exchange(nc, req)
 	check(t, err)
+	return resp
+}
+
+func exchange(nc net.Conn, req kmsg.Request) (kmsg.Response, error) {
+	if _, err := nc.Write(frame(req.Key(), req.GetVersion(), 1, req.AppendTo(nil))); err != nil {
+		return nil, err
+	}
 	response, err := readFrame(nc)
-	check(t, err)
+	if err != nil {
+		return nil, err
+	}
 	rest, err := body(req.Key(), req.GetVersion(), response)
-	check(t, err)
+	if err != nil {
+		return nil, err
+	}
 	resp := req.ResponseKind()
 	resp.SetVersion(req.GetVersion())
-	check(t, resp.ReadFrom(rest))
-	return resp
+	return resp, resp.ReadFrom(rest)
+}
+
+// withAllCoordinators are the settings with which one node can also be a share coordinator.
+var withAllCoordinators = []string{
+	"share.coordinator.state.topic.replication.factor=1",
+	"share.coordinator.state.topic.min.isr=1",
+	"share.coordinator.state.topic.num.partitions=1",
+}
+
+// enableAllGroups enables share groups and streams groups.
+func (w *world) enableAllGroups(t testing.TB) {
+	t.Helper()
+	req := &kmsg.UpdateFeaturesRequest{Version: 1, TimeoutMillis: 60_000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{
+		{Feature: "share.version", MaxVersionLevel: 1, UpgradeType: 1}, {Feature: "streams.version", MaxVersionLevel: 1, UpgradeType: 1},
+	}}
+	check(t, firstError(w.request(t, protocol.BrokerListener, req)))
 }
 
 // topic returns the ID of a topic, which it creates with one partition if necessary.
@@ -262,4 +324,13 @@ func (w *world) topics(t testing.TB) []kmsg.MetadataResponseTopic {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version = 12
 	return w.request(t, protocol.BrokerListener, req).(*kmsg.MetadataResponse).Topics
+}
+
+func await(t testing.TB, what string, isDone func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !isDone(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
 }

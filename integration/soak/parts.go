@@ -40,8 +40,8 @@ var (
 var parts = []part{
 	{
 		name:    "packages",
-		purpose: "Every disk fault at every write, and thousands of seeds for the property tests",
-		covers:  "raftlog, controller, storage, internal/logfile, broker/coordinator/group, broker/replica, broker/internal/fetch, metadata",
+		purpose: "Every disk fault at every write, every key at its extremes, and thousands of seeds for the property tests",
+		covers:  "config, raftlog, controller, storage, internal/logfile, broker/coordinator/group, broker/replica, broker/internal/fetch, metadata",
 		steps:   exhaustivePackageTests,
 	},
 	{

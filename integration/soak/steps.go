@@ -113,6 +113,7 @@ func exhaustivePackageTests(size sizes) []step {
 		{packages: []string{"./broker/coordinator/group"}, args: []string{"-modern-seeds=5000"}},
 		{packages: []string{"./raftlog"}, env: long, run: "^TestEveryStepOfAVoterChange"},
 		{packages: []string{"./broker/internal/backup"}, env: long, run: "^TestCostOfAThinnedMonth"},
+		{packages: []string{"./cmd/node"}, env: long, run: "Extremes", args: []string{fmt.Sprint("-extreme-seed=", size.seed), "-extreme-rounds=30"}},
 		{packages: withPropertyTests, env: []string{fmt.Sprint("RAPID_SEED=", size.seed), "RAPID_CHECKS=5000"}},
 	}
 }
