@@ -33,6 +33,7 @@ type Delta struct {
 	changedBrokers  changes[protocol.NodeID]
 	changedConfigs  changes[Resource]
 	changedFeatures bool
+	changedACLs     bool
 
 	// unfencedBrokers has the changed brokers that were unfenced after any record.
 	unfencedBrokers changes[protocol.NodeID]
@@ -101,6 +102,10 @@ func Whole(img *Image) *Delta {
 	for range img.Features() {
 		d.changedFeatures = true
 	}
+	for range img.ACLs() {
+		d.changedACLs = true
+		break
+	}
 	return d
 }
 
@@ -119,6 +124,7 @@ func (d *Delta) Merged(earlier []*Delta) *Delta {
 		merged.unfencedBrokers.addAll(part.unfencedBrokers)
 		merged.changedConfigs.addAll(part.changedConfigs)
 		merged.changedFeatures = merged.changedFeatures || part.changedFeatures
+		merged.changedACLs = merged.changedACLs || part.changedACLs
 	}
 	return &merged
 }
@@ -283,3 +289,6 @@ func (d *Delta) ChangedConfigs() iter.Seq[Resource] {
 
 // FeaturesChanged reports whether a feature level was recorded.
 func (d *Delta) FeaturesChanged() bool { return d.changedFeatures }
+
+// ACLsChanged reports whether an ACL was added or removed.
+func (d *Delta) ACLsChanged() bool { return d.changedACLs }

@@ -74,6 +74,7 @@ func (d *Delta) setACL(acl *record.AccessControlEntry) {
 		d.aclIndex.Delete(indexACL(old))
 	}
 	d.aclIndex.Set(indexACL(acl))
+	d.changedACLs = true
 }
 
 func (d *Delta) removeACL(r *record.RemoveAccessControlEntry) error {
@@ -82,6 +83,7 @@ func (d *Delta) removeACL(r *record.RemoveAccessControlEntry) error {
 		return fmt.Errorf("ACL %s is unknown", r.ACLID)
 	}
 	d.aclIndex.Delete(indexACL(old))
+	d.changedACLs = true
 	return nil
 }
 

@@ -106,6 +106,9 @@ func (s *services) applyGroups(delta *metadata.Delta, img *metadata.Image, first
 	if len(deleted) > 0 {
 		s.groups.Tell(group.TopicsDeleted{Topics: deleted})
 	}
+	if delta.ACLsChanged() {
+		s.groups.Tell(group.ACLsChanged{})
+	}
 }
 
 // retireGroups completes the rebalances that are about to end, and reports whether any group has

@@ -68,6 +68,8 @@ type (
 		Group      string
 		Partitions []protocol.TopicPartition
 	}
+	// ACLsChanged reports that a subscribed pattern may now match other topics. It has no reply.
+	ACLsChanged struct{}
 	// TopicsCreated reports new topics. It has no reply.
 	TopicsCreated struct{ Topics map[string]struct{} }
 	// TopicsDeleted tells that topics are gone, with their ids; nobody waits.

@@ -83,7 +83,7 @@ type Machine struct {
 
 	histories   map[string]*history
 	hashes      map[string]hashedTopic // by name
-	topicEvents int                    // counts TopicsCreated and TopicsDeleted
+	topicEvents int                    // counts TopicsCreated, TopicsDeleted and ACLsChanged
 	loadedAt    time.Time
 
 	// These are collected by the load, for Loaded.
@@ -229,6 +229,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 	case TopicsDeleted:
 		m.topicEvents++
 		t.topicsDeleted(e.Topics)
+	case ACLsChanged:
+		m.topicEvents++
 	case Retire:
 		t.retire(to)
 	case sessionExpired:

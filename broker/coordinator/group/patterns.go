@@ -39,8 +39,8 @@ type matched struct {
 	matches map[string][]string
 }
 
-// maybeMatchPatterns starts a task that matches the group's patterns, if one is new, the topics
-// have changed, or ACLs may have. As in Kafka, the permissions of one member count for all.
+// maybeMatchPatterns starts a task that matches the group's patterns, if a pattern is new, the topics or
+// the ACLs have changed, or the refresh is due. As in Kafka, the permissions of one member count for all.
 func (t *turn) maybeMatchPatterns(g *modernGroup, mayDescribe func(string) bool) {
 	if len(g.patterns) == 0 || g.matching.running {
 		return
