@@ -255,6 +255,11 @@ func (t *turn) replaceStatic(to coordinator.Token, e Join, g *group, old *member
 			t.maybeRebalance(g)
 			return
 		}
+		if t.wasRevoking(g, &before) {
+			t.recordClassic(g, m, explain.Rejoined, "the static member restarted while it revoked partitions")
+			t.maybeRebalance(g)
+			return
+		}
 		t.write(g, func(m *member) []byte { return m.assignment })
 		t.then(func(t *turn, err error) {
 			if err != nil {

@@ -94,3 +94,39 @@ func TestStaticConsumerInheritsNoSubscription(t *testing.T) {
 		t.Errorf("the successor has the pattern %q, the assignor %q and the rack %q in epoch %d", m.pattern, orEmpty(m.assignor), orEmpty(m.rack), g.epoch)
 	}
 }
+
+func TestStaticMemberThatRestartsWhileItRevokesStartsTheSecondRebalance(t *testing.T) {
+	for name, c := range map[string]struct {
+		topic           string
+		owned, assigned []int32
+		rebalances      bool
+	}{
+		"it revokes two partitions":    {"a", []int32{0, 1, 2, 3}, []int32{0, 1}, true},
+		"it keeps its partitions":      {"a", []int32{0, 1}, []int32{0, 1, 2, 3}, false},
+		"its topic has been deleted":   {"deleted", []int32{0, 1}, nil, false},
+		"nobody subscribes any more":   {"b", []int32{0, 1}, nil, false},
+		"its topic has become smaller": {"a", []int32{0, 7}, []int32{0}, false},
+	} {
+		for _, reloads := range []bool{false, true} {
+			s := newScript()
+			s.image = growTopic(growTopic(s.image, "a", topicID("a", ""), 4), "b", topicID("b", ""), 4)
+			subscribed := kmsg.ConsumerMemberMetadata{
+				Version: 3, Topics: []string{"a", "deleted"},
+				OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: c.topic, Partitions: c.owned}},
+			}
+			first := s.joinStatic(t, consumerType, subscribed)
+			assigned := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "a", Partitions: c.assigned}}}
+			s.call(Sync{Request: &kmsg.SyncGroupRequest{
+				Group: "g", MemberID: first.MemberID, Generation: first.Generation,
+				GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: first.MemberID, MemberAssignment: assigned.AppendTo(nil)}},
+			}})
+			if reloads {
+				s.load()
+			}
+			subscribed.OwnedPartitions = nil
+			if got := s.joinStatic(t, consumerType, subscribed).Generation > first.Generation; got != c.rebalances {
+				t.Errorf("%s; after a reload: %t; the group has rebalanced: %t", name, reloads, got)
+			}
+		}
+	}
+}
