@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/klamm/klamm/internal/logfile/dirname"
 )
 
 // This file puts a container's data on the volume that its user has mounted for another image.
@@ -22,7 +24,7 @@ func (s *imageSettings) isUsed(dir string) bool {
 	if err != nil {
 		return !os.IsNotExist(err)
 	}
-	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" })
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !dirname.OfFileSystem(e.Name()) })
 }
 
 // isWithin reports whether a path is a directory other than the root, or lies below it.

@@ -165,19 +165,23 @@ func TestStoreRefusesDirectories(t *testing.T) {
 		t.Errorf("an unknown version: %v", err)
 	}
 	check(t, d.markClean(3))
+	check(t, mem.Mkdir("/a/backup"))
 	check(t, mem.Mkdir("/a/lost+found"))
 	check(t, writeFile(mem, "/a/a file", nil))
 	check(t, mem.Mkdir("/a/__cluster_metadata-0"))
 	check(t, mem.Mkdir("/a/remote-log-index-cache"))
 	_, err := OpenStore(context.Background(), mem, []*Dir{d}, storeConfig(), zerolog.Nop())
-	if err == nil || !strings.Contains(err.Error(), "/a/lost+found") {
+	if err == nil || !strings.Contains(err.Error(), "/a/backup") {
 		t.Errorf("an unknown directory: %v", err)
 	}
 	if _, err := mem.Stat("/a/" + cleanShutdownFile); err != nil {
 		t.Errorf("the refused start has removed the mark: %v", err)
 	}
-	check(t, mem.Remove("/a/lost+found"))
+	check(t, mem.Remove("/a/backup"))
 	openStore(t, mem, []*Dir{d}, storeConfig())
+	if _, err := mem.Stat("/a/lost+found"); err != nil {
+		t.Errorf("the file system's own directory: %v", err)
+	}
 }
 
 // A directory without an id, as Kafka before 3.7 left it, gets one and keeps it.
@@ -569,7 +573,8 @@ func TestDirNames(t *testing.T) {
 		{"a-1.8a0d-future", tp("a", 1), dirFuture},
 		{"__cluster_metadata-0", tp("__cluster_metadata", 0), dirIgnored},
 		{"remote-log-index-cache", protocol.TopicPartition{}, dirIgnored},
-		{"lost+found", protocol.TopicPartition{}, dirUnknown},
+		{"lost+found", protocol.TopicPartition{}, dirIgnored},
+		{"backup", protocol.TopicPartition{}, dirUnknown},
 		{"a", protocol.TopicPartition{}, dirUnknown},
 		{"-1", protocol.TopicPartition{}, dirUnknown},
 		{"a-x", protocol.TopicPartition{}, dirUnknown},

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klamm/klamm/internal/logfile/dirname"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -57,8 +58,8 @@ func InspectDir(dir string) (DirState, error) {
 			}
 			other, err := lacksRaftStore(dir)
 			return DirState{Kind: DirFormatted, Meta: meta, NoRaftStore: other, Unused: isUnused(dir, entries)}, err
-		case "lost+found", "meta.properties.tmp":
-			// The root of a file system of its own; a format that was killed.
+		case "meta.properties.tmp":
+			// A format was killed.
 		case MetadataLogDir:
 			begun, err := hasLog(filepath.Join(dir, MetadataLogDir))
 			if err != nil {
@@ -69,7 +70,8 @@ func InspectDir(dir string) (DirState, error) {
 			}
 		default:
 			// Hidden files, such as .gitkeep, are not data.
-			if !strings.HasPrefix(entry.Name(), ".") || entry.IsDir() {
+			isHiddenFile := strings.HasPrefix(entry.Name(), ".") && !entry.IsDir()
+			if !isHiddenFile && !dirname.OfFileSystem(entry.Name()) {
 				names = append(names, entry.Name())
 			}
 		}
@@ -89,7 +91,7 @@ func isUnused(dir string, entries []os.DirEntry) bool {
 			begun, err := hasLog(filepath.Join(dir, MetadataLogDir))
 			return begun || err != nil
 		}
-		return e.Name() != "meta.properties" && e.Name() != "lost+found"
+		return e.Name() != "meta.properties" && !dirname.OfFileSystem(e.Name())
 	})
 }
 

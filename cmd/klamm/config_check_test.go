@@ -82,6 +82,10 @@ func TestConfigCheckRefusesWhatOpeningTheStoresRefuses(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "lost+found"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+	expectOutput(t, []string{"config", "check", serverProperties(t, dir)}, 0)
+	if err := os.Mkdir(filepath.Join(dir, "backup"), 0o700); err != nil {
+		t.Fatal(err)
+	}
 	refuses(noReplica, dir)
 	if code, log := refusedStart(t, "server --dev --listen localhost:0 --data "+dir); code == 0 || !strings.Contains(log, noReplica) {
 		t.Errorf("the start ended with %d:\n%s", code, log)

@@ -19,6 +19,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
 	"github.com/klamm/klamm/internal/base/termsafe"
+	"github.com/klamm/klamm/internal/logfile/dirname"
 	"github.com/klamm/klamm/metadata/inspect"
 )
 
@@ -138,7 +139,7 @@ func writeFileList(w io.Writer, dirs config.Dirs) (first error) {
 			case err == nil:
 				fmt.Fprintf(w, "%v %12d %s %s\n", info.Mode(), info.Size(), info.ModTime().UTC().Format(time.RFC3339), termsafe.Line(path))
 			case path != top && errors.Is(err, fs.ErrNotExist): // a running node has deleted it
-			case filepath.Base(path) == "lost+found": // only root may read it
+			case dirname.OfFileSystem(filepath.Base(path)): // only root may read lost+found
 			default:
 				fmt.Fprintln(w, termsafe.Line(err.Error()))
 				first = cmp.Or(first, err)

@@ -40,6 +40,6 @@ func MountDiskOf(t *testing.T, n *harness.Node, fs loopdisk.FileSystem, imageDir
 		n.Kill()
 		check.NoError(t, disk.Close())
 	})
-	check.NoError(t, os.RemoveAll(n.Data("lost+found"))) // A log directory may hold only replicas.
+	check.NoError(t, os.RemoveAll(n.Data("lost+found"))) // Kafka and earlier releases do not start beside it.
 	return disk
 }

@@ -31,12 +31,24 @@ const (
 	Deleted
 	Future
 	Stray
-	Ignored // the metadata log, the cache of remote indexes
+	Ignored // the metadata log, the cache of remote indexes, and the file system's own directories
 )
+
+// OfFileSystem reports whether a name is that of a directory which a file system or an operating system keeps at the
+// root of a volume. None of these names can be a replica's.
+func OfFileSystem(name string) bool {
+	switch name {
+	case "lost+found", ".snapshot", ".snapshots", ".zfs", // ext4, NFS servers, Btrfs and ZFS
+		".fseventsd", ".Spotlight-V100", ".TemporaryItems", ".Trashes", // macOS
+		"$RECYCLE.BIN", "System Volume Information": // Windows
+		return true
+	}
+	return false
+}
 
 // Parse tells what a directory is and whose.
 func Parse(name string) (protocol.TopicPartition, Kind) {
-	if name == RemoteIndexCache {
+	if name == RemoteIndexCache || OfFileSystem(name) {
 		return protocol.TopicPartition{}, Ignored
 	}
 	kind := Log
@@ -75,5 +87,5 @@ func Check(path string) error {
 		return nil
 	}
 	return fmt.Errorf("found directory %s: %q is not in the form of topic-partition or "+
-		"topic-partition.uniqueId-delete; a log directory may only hold replicas", path, name)
+		"topic-partition.uniqueId-delete; a log directory may only hold replicas, so move this directory elsewhere", path, name)
 }
