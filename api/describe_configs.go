@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/urlsecret"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -237,8 +238,8 @@ func (d *configAnswer) brokerNames(layers config.Layers) []string {
 	return slices.Compact(names)
 }
 
-// brokerEntry describes one broker key. What a key of a plug-in holds nobody
-// knows, so it is not shown.
+// brokerEntry describes one broker key. It hides the value of a plugin's key, which may be anything, and a URL
+// with credentials or a query. A tool that compares or copies configs would take a part of the URL for its value.
 func (d *configAnswer) brokerEntry(name string, places []config.Setting) kmsg.DescribeConfigsResponseResourceConfig {
 	known, ok := config.DynamicKey(name)
 	key := config.Key{Name: name}
@@ -252,7 +253,8 @@ func (d *configAnswer) brokerEntry(name string, places []config.Setting) kmsg.De
 		effective.Value = key.Normalize(effective.Value)
 	}
 	hidden := key
-	if !ok {
+	hasSecretURL := slices.ContainsFunc(places, func(s config.Setting) bool { return urlsecret.HideInConfig(name, s.Value) != s.Value })
+	if !ok || hasSecretURL {
 		hidden.Type = config.Password
 	}
 	entry := d.entry(&hidden, effective, places)

@@ -242,3 +242,30 @@ func TestKeysOfTheFileAreListedWithoutTheirValues(t *testing.T) {
 		}
 	}
 }
+
+func TestURLWithAPasswordIsSensitive(t *testing.T) {
+	const ofListener, plain = "listener.name.x.sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.token.endpoint.url"
+	file := map[string]string{
+		ofListener: "https://user:secret@login.example/keys", plain: "https://login.example/token",
+		"sasl.oauthbearer.jwks.endpoint.url": "https://login.example/keys?token=secret",
+		"controller.quorum.voters":           "1@localhost:9093", "listeners": "X://localhost:9092",
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Version, req.IncludeSynonyms = 4, true
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1"}}
+	answer := configsAnswer(t, req)
+	answer.static, answer.staticNames = config.FromMap(file), slices.Collect(maps.Keys(file))
+	resp := answer.answer()
+	listed := 0
+	for _, c := range resp.Resources[0].Configs {
+		if value, isSet := file[c.Name]; isSet {
+			listed++
+			if isSecret := strings.Contains(value, "secret"); c.IsSensitive != isSecret || (c.Value == nil) != isSecret {
+				t.Errorf("%s is described as %+v", c.Name, c)
+			}
+		}
+	}
+	if listed != len(file) || strings.Contains(string(resp.AppendTo(nil)), "secret@") {
+		t.Errorf("the response lists %d keys of the file, or has the password", listed)
+	}
+}

@@ -15,7 +15,7 @@ func TestACLListTakesOnePrincipal(t *testing.T) {
 func TestMistakesWithARunningNodeAreNamed(t *testing.T) {
 	const key = "sasl.oauthbearer.jwks.endpoint.url"
 	n := startDev(t, t.TempDir(), "--override", key+"=http://u:SECRET@localhost/keys")
-	n.expect(t, 0, "config unset brokers/1 "+key+" --dry-run --json", `"value": "http://u:SECRET@localhost/keys"`, `"value": "http://[hidden]@localhost/keys"`)
+	n.expect(t, 0, "config unset brokers/1 "+key+" --dry-run --json", `"value": null`, `"sensitive": true`)
 	n.expect(t, 1, "backup status", "the backup is off")
 
 	n.expect(t, 0, "topic create orders")
