@@ -36,7 +36,19 @@ type partition struct {
 	// stable is the last stable offset of the latest read.
 	stable int64
 	failed bool // a read has failed, and the partition is not read again
+
+	// ends are earlier high watermarks, oldest first. They are kept only while a search is in remote storage.
+	ends []observedEnd
 }
+
+// observedEnd says that the records below an offset are no younger than a time.
+type observedEnd struct {
+	offset int64
+	seen   time.Time
+}
+
+// A partition keeps one end for each endInterval. At maxEnds, it drops every second end.
+const endInterval, maxEnds = time.Minute, 32
 
 // search is the search for the oldest unconsumed record of one position.
 type search struct {
@@ -50,6 +62,8 @@ type search struct {
 	found bool
 	// undecided is set if the record's transaction may yet be aborted.
 	undecided bool
+	// isRemote is set if the record is only in remote storage.
+	isRemote bool
 }
 
 // newPartition takes a search for each position of each group.
@@ -61,7 +75,7 @@ func newPartition(tp protocol.TopicPartition, topicID protocol.UUID, epoch proto
 		readBytes: firstReadBytes, probe: searches[0].position, end: Unknown,
 	}
 	for i := range p.searches {
-		p.searches[i].offset = p.searches[i].position
+		p.searches[i].offset, p.searches[i].timestampMs = p.searches[i].position, Unknown
 		p.byOffset = append(p.byOffset, &p.searches[i])
 	}
 	return p
@@ -78,9 +92,38 @@ func (p *partition) inherit(previous *partition) {
 		s := &p.searches[i]
 		if old := previous.searchOf(s.position); old != nil {
 			s.offset, s.timestampMs, s.found, s.undecided = old.offset, old.timestampMs, old.found, old.undecided
+			s.isRemote = old.isRemote
 		}
 	}
+	if previous.failed || slices.ContainsFunc(previous.searches, func(s search) bool { return s.isRemote }) {
+		p.ends = previous.endsWithLatest()
+	}
 	slices.SortFunc(p.byOffset, func(a, b *search) int { return cmp.Compare(a.offset, b.offset) })
+}
+
+// endsWithLatest returns the ends that the next measurement inherits.
+func (p *partition) endsWithLatest() []observedEnd {
+	ends := p.ends
+	if p.end == Unknown || (len(ends) > 0 && p.seen.Sub(ends[len(ends)-1].seen) < endInterval) {
+		return ends
+	}
+	if len(ends) == maxEnds {
+		ends = nil
+		for pair := range slices.Chunk(p.ends, 2) {
+			ends = append(ends, pair[0])
+		}
+	}
+	return append(slices.Clip(ends), observedEnd{p.end, p.seen})
+}
+
+// leastAge returns for how long a record is known to have existed, or Unknown.
+func (p *partition) leastAge(offset int64) time.Duration {
+	for _, end := range p.ends {
+		if offset < end.offset {
+			return p.seen.Sub(end.seen)
+		}
+	}
+	return Unknown
 }
 
 // recheck reopens a different part of the searches in each measurement. The cleaner may have
@@ -148,6 +191,8 @@ func (p *partition) lag(position Position) (records int64, age time.Duration) {
 	switch {
 	case records <= 0:
 		return 0, 0
+	case s.isRemote && s.timestampMs < 0:
+		return records, p.leastAge(s.offset)
 	case !s.found || s.timestampMs < 0:
 		return records, Unknown
 	}
@@ -189,7 +234,7 @@ func (p *partition) advance(ctx context.Context, r *readResult, now time.Time) e
 // dropBefore moves the searches whose offsets have been deleted to the log start offset.
 func (p *partition) dropBefore(start int64) {
 	for _, s := range p.byOffset[:p.indexOf(start)] {
-		s.offset, s.found = start, false
+		s.offset, s.found, s.timestampMs, s.isRemote = start, false, Unknown, false
 	}
 	p.probe, p.target = max(p.probe, start), 0
 }
@@ -208,11 +253,12 @@ func (p *partition) indexOf(offset int64) int {
 	return i
 }
 
-// skipRemote ends the searches up to a remote offset with an unknown age. Metrics cause no downloads.
+// skipRemote ends the searches up to a remote offset, because metrics cause no downloads. A search that found its
+// record on the disk keeps the timestamp, because a tiered log is not compacted.
 func (p *partition) skipRemote(offset int64) {
 	for _, s := range p.byOffset[:p.indexOf(offset+1)] {
 		if !s.found {
-			s.timestampMs, s.found, s.undecided = Unknown, true, false
+			s.found, s.undecided, s.isRemote = true, false, true
 		}
 	}
 }
@@ -226,7 +272,7 @@ func (p *partition) scan(ctx context.Context, r *readResult, offset int64, unsta
 	waiting, reached := p.byOffset[p.indexOf(offset):], offset
 	defer func() {
 		for ; len(waiting) > 0 && waiting[0].offset < reached; waiting = waiting[1:] {
-			waiting[0].offset, waiting[0].found = reached, false
+			waiting[0].offset, waiting[0].found, waiting[0].timestampMs = reached, false, Unknown
 		}
 	}()
 	aborted := newAbortedFilter(r.aborted)
@@ -262,6 +308,7 @@ func assign(b batch.Batch, waiting []*search, undecided bool) ([]*search, error)
 		for ; len(waiting) > 0 && waiting[0].offset <= offset; waiting = waiting[1:] {
 			s := waiting[0]
 			s.offset, s.timestampMs, s.found, s.undecided = offset, timestampMs, true, undecided
+			s.isRemote = false
 		}
 		if len(waiting) == 0 || waiting[0].offset > b.LastOffset() {
 			return errBatchDone

@@ -247,3 +247,46 @@ func FuzzAdvance(f *testing.F) {
 		}
 	})
 }
+
+// measureRemote measures one position whose record is in remote storage.
+func measureRemote(t *testing.T, previous *partition, position, end int64, now time.Time) (*partition, time.Duration) {
+	t.Helper()
+	p := newPartition(protocol.TopicPartition{}, protocol.UUID{}, 0, []search{{position: position}})
+	p.inherit(previous)
+	for round := range int64(recheckRounds) {
+		p.recheck(round)
+	}
+	p.beginWave(0)
+	if err := p.advance(t.Context(), &readResult{err: protocol.ErrOffsetMovedToTieredStorage, stable: end, end: end}, now); err != nil {
+		t.Fatal(err)
+	}
+	_, age := p.lag(Position{Offset: position})
+	return p, age
+}
+
+func TestRemoteRecordIsAtLeastAsOldAsTheMeasurementThatSawIt(t *testing.T) {
+	// In each step of 15 s, the log grows by 100 records. The consumer is an hour behind.
+	const step, behind = 15 * time.Second, 240 * 100
+	for name, speed := range map[string]int64{"stuck": 0, "moving": 100} {
+		var p *partition
+		var age time.Duration
+		began := time.Now()
+		for i := range int64(1000) {
+			elapsed := time.Duration(i) * step
+			p, age = measureRemote(t, p, i*speed, behind+i*100, began.Add(elapsed))
+			trueAge := time.Hour + time.Duration(i*(100-speed)/100)*step
+			if age > trueAge || (elapsed > 5*time.Minute && age <= 5*time.Minute) || len(p.ends) > maxEnds {
+				t.Fatalf("%s: after %v, the age is %v with %d ends; the true age is %v", name, elapsed, age, len(p.ends), trueAge)
+			}
+		}
+	}
+}
+
+func TestRecordKeepsItsAgeWhenItMovesToRemoteStorage(t *testing.T) {
+	now := time.UnixMilli(time.Now().UnixMilli())
+	local := newPartition(protocol.TopicPartition{}, protocol.UUID{}, 0, []search{{position: 5}})
+	local.searches[0].found, local.searches[0].timestampMs = true, now.Add(-time.Hour).UnixMilli()
+	if _, age := measureRemote(t, local, 5, 100, now); age != time.Hour {
+		t.Errorf("the age is %v", age)
+	}
+}
