@@ -3,26 +3,24 @@ package batch
 import (
 	"bufio"
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"fmt"
+	"hash"
 	"io"
 	"math"
 
 	"github.com/klamm/klamm/internal/base/reuse"
-	"github.com/klamm/klamm/protocol"
 )
 
 const (
-	// maxFilterKey limits a key in a batch that is filtered as a stream. Values and
+	// maxFilterKey is the size of the largest key that Scan passes on as it is. Values and
 	// headers are never held, so they can have any size.
 	maxFilterKey = 8 << 20
 	// maxFilterGrowth limits what a rewrite may add to twice the original size. A delete
 	// horizon lengthens every record, and the producer may have compressed harder.
 	maxFilterGrowth = 32 << 20
 )
-
-var errLargeKey = fmt.Errorf("a key decompresses to more than %d bytes: %w", maxFilterKey, protocol.ErrRecordListTooLarge)
 
 // DeleteHorizon returns the time in milliseconds from which compaction may remove the
 // batch's tombstones or its transaction marker (KIP-534), if one is set.
@@ -50,9 +48,28 @@ func (b Batch) finish(attributes int16, baseTimestamp, maxTimestamp int64, count
 
 // KeyedRecord is what compaction needs to know of a record.
 type KeyedRecord struct {
-	Offset    int64
-	Key       []byte // nil if there is none; valid only during the call
+	Offset int64
+	// Key is nil if there is none, and is valid only during the call. A digest stands for a key of over 8 MiB in a
+	// compressed batch. Use Identity to compare keys.
+	Key       []byte
 	Tombstone bool
+}
+
+// Identity returns bytes that are equal for equal keys, whichever codecs their batches have.
+func (r KeyedRecord) Identity() []byte {
+	if len(r.Key) <= maxFilterKey {
+		return r.Key
+	}
+	digest := newKeyDigest()
+	digest.Write(r.Key)
+	return digest.Sum(nil)
+}
+
+// newKeyDigest has a prefix, so that a key differs from another key which an application has set to its SHA-256.
+func newKeyDigest() hash.Hash {
+	digest := sha256.New()
+	digest.Write([]byte("large key of a compacted topic"))
+	return digest
 }
 
 // Filter removes records from batches, one batch at a time: Scan shows the records
@@ -133,7 +150,7 @@ func (s *stream) key() (key []byte, tombstone bool, _ error) {
 	length := s.length()
 	size := max(length, 0)
 	if size > maxFilterKey && s.codec != CodecNone {
-		return nil, false, errLargeKey
+		return s.keyDigest(size)
 	}
 	if size >= s.rem || (len(s.buf) <= size && !s.ensure(size+1)) {
 		return nil, false, s.bad()
@@ -143,6 +160,24 @@ func (s *stream) key() (key []byte, tombstone bool, _ error) {
 	}
 	// Reading on could move the window under the key. The lowest bit of the value's length is its sign.
 	return key, s.buf[size]&1 != 0, nil
+}
+
+// keyDigest is like key for a key that is too large to hold.
+func (s *stream) keyDigest(size int) (key []byte, tombstone bool, _ error) {
+	if size >= s.rem {
+		return nil, false, s.bad()
+	}
+	digest := newKeyDigest()
+	for size > 0 && s.ensure(1) {
+		n := min(size, len(s.buf))
+		digest.Write(s.buf[:n])
+		s.skip(n)
+		size -= n
+	}
+	if size > 0 || !s.ensure(1) {
+		return nil, false, s.bad()
+	}
+	return digest.Sum(nil), s.buf[0]&1 != 0, nil
 }
 
 // Rewrite returns the scanned batch with the records selected by index, at least one. It has

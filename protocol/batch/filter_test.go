@@ -2,7 +2,6 @@ package batch
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -73,15 +72,29 @@ func TestFilterPreservesRecordsAndHeader(t *testing.T) {
 	}
 }
 
-func TestFilterRefusesAHugeCompressedKey(t *testing.T) {
-	builder := NewBuilder(Options{Codec: CodecLZ4})
-	builder.Append(Record{Key: make([]byte, maxFilterKey+1)})
-	b, err := builder.Build()
-	if err == nil {
-		err = new(Filter).Scan(b, func(KeyedRecord) {})
+func TestHugeKeyHasOneIdentityInEveryCodec(t *testing.T) {
+	key := make([]byte, maxFilterKey+1)
+	var identities []string
+	for _, codec := range []Codec{CodecNone, CodecLZ4} {
+		builder := NewBuilder(Options{Codec: codec})
+		builder.Append(Record{Key: key})
+		builder.Append(Record{Key: append(key, 1), Value: []byte("value")})
+		b, err := builder.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = new(Filter).Scan(b, func(r KeyedRecord) {
+			identities = append(identities, string(r.Identity()))
+			if r.Tombstone != (r.Offset == 0) || (codec != CodecNone && len(r.Key) > maxFilterKey) {
+				t.Errorf("%v: record %d has a key of %d bytes; it is a tombstone: %v", codec, r.Offset, len(r.Key), r.Tombstone)
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
-	if !errors.Is(err, errLargeKey) {
-		t.Errorf("got %v", err)
+	if identities[0] == identities[1] || !slices.Equal(identities[:2], identities[2:]) {
+		t.Errorf("the identities are %x", identities)
 	}
 }
 

@@ -86,8 +86,9 @@ func (m *offsetMap) scan(filter *batch.Filter, b batch.Batch, visit func(*record
 	}
 	defer drain()
 	return filter.Scan(b, func(in batch.KeyedRecord) {
-		r, second := &m.queue[n], maphash.Bytes(m.seeds[1], in.Key)
-		r.high, r.low, r.home = maphash.Bytes(m.seeds[0], in.Key), uint32(second), uint32((second>>32)*uint64(len(m.slots))>>32)
+		key := in.Identity()
+		r, second := &m.queue[n], maphash.Bytes(m.seeds[1], key)
+		r.high, r.low, r.home = maphash.Bytes(m.seeds[0], key), uint32(second), uint32((second>>32)*uint64(len(m.slots))>>32)
 		r.offset, r.hasKey, r.tombstone = in.Offset, in.Key != nil, in.Tombstone
 		if n++; n == lookahead {
 			drain()
