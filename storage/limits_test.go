@@ -199,6 +199,39 @@ func TestUnsavedLogStartIsAnError(t *testing.T) {
 	}
 }
 
+func TestProducerLimitRefusesThePartitionsThatFillIt(t *testing.T) {
+	const most, running = 10_000, 20
+	mem, cfg := vfs.NewMem(), DefaultStoreConfig()
+	cfg.MaxProducerStates = most
+	s, nextID := openStore(t, mem, formatDirs(t, mem, "/a"), cfg), int64(0)
+	admitsNewProducer := func(partition int32) bool {
+		nextID++
+		_, err := createTest(t, s, partition).AppendAsLeader(produced{producer: &batch.Producer{ID: nextID}}.build(t), 0, AppendOptions{})
+		if protocol.CodeOf(err) != protocol.ErrThrottlingQuotaExceeded {
+			check(t, err)
+		}
+		return err == nil
+	}
+	for range running {
+		admitsNewProducer(0)
+	}
+	// The greedy application then moves on to further partitions.
+	for partition := range int32(12) {
+		for admitsNewProducer(1 + partition) {
+		}
+	}
+	if !admitsNewProducer(0) || admitsNewProducer(1) {
+		t.Error("the limit has refused the modest partition, or admitted the greedy one")
+	}
+	for partition := range int32(100) {
+		for admitsNewProducer(13 + partition) {
+		}
+	}
+	if states := s.ProducerStates(); states > most+most/8+100*reservedProducers {
+		t.Errorf("there are %d producer states", states)
+	}
+}
+
 func TestProducerStatesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem, cfg := vfs.NewMem(), DefaultStoreConfig()

@@ -32,10 +32,30 @@ type producerLimit struct {
 	count atomic.Int64
 }
 
-func (p *producerLimit) reached() bool { return p != nil && p.count.Load() >= p.max }
+func (p *producerLimit) reached() bool { return p.count.Load() >= p.max }
+
+// admits reports whether a partition that has some producers may take another.
+//
+// Beyond the limit, an eighth more is left for the partitions with few producers, so that those which fill the limit
+// do not lock out an application that restarts. The less of that room is free, the fewer producers a partition may
+// have, so the partitions with the fewest are the last to be refused.
+func (p *producerLimit) admits(producers int) bool {
+	if p == nil || producers < reservedProducers {
+		return true
+	}
+	excess := p.count.Load() - p.max
+	return excess < 0 || int64(producers) < (p.max/8-excess)/32
+}
 
 // ProducerStates returns the number of pairs of producer ID and partition in memory.
 func (s *Store) ProducerStates() int { return int(s.producerLimit.count.Load()) }
+
+// ProducerStates returns the log's part of Store.ProducerStates.
+func (l *Log) ProducerStates() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.countedProducers
+}
 
 // admitProducerLocked checks a client's batch whose producer may be unknown to the log.
 func (l *Log) admitProducerLocked(b batch.Batch) error {
@@ -64,7 +84,7 @@ func (l *Log) admitProducerLocked(b batch.Batch) error {
 
 // checkProducerLimitLocked returns an error if the log cannot take another producer.
 func (l *Log) checkProducerLimitLocked() error {
-	if limit := l.opts.producerLimit; l.countedProducers >= reservedProducers && limit.reached() {
+	if limit := l.opts.producerLimit; !limit.admits(l.countedProducers) {
 		return protocol.Errorf(protocol.ErrThrottlingQuotaExceeded,
 			"the broker has reached its limit of %d producer states; reuse producers or give the broker more memory", limit.max)
 	}
