@@ -49,6 +49,8 @@ type CleanerStats struct {
 	// Passes and WrittenBytes count from the start.
 	Passes, WrittenBytes int64
 	Uncleanable          []UncleanableLog
+	// FutureTimestamps are the segments that min.compaction.lag.ms kept the cleaner from at the last check.
+	FutureTimestamps []FutureTimestamp
 }
 
 // UncleanableLog is a log whose last pass failed.
@@ -100,9 +102,10 @@ type Cleaner struct {
 	uncleanable map[*Log]UncleanableLog
 	// interruptions counts the consecutive passes that a change of the log has ended.
 	interruptions map[*Log]int
-	// maxRatio and maxOverdue are from the last check of each pool.
+	// maxRatio, maxOverdue and future are from the last check of each pool.
 	maxRatio   [cleanerPools]float64
 	maxOverdue [cleanerPools]time.Duration
+	future     [cleanerPools][]FutureTimestamp
 }
 
 // NewCleaner returns a cleaner that is not running. highWatermark returns a partition's
@@ -139,6 +142,7 @@ func (c *Cleaner) Stats() CleanerStats {
 	stats := c.stats
 	stats.MaxDirtyRatio, stats.MaxOverdue = slices.Max(c.maxRatio[:]), slices.Max(c.maxOverdue[:])
 	stats.Uncleanable = slices.Collect(maps.Values(c.uncleanable))
+	stats.FutureTimestamps = slices.Concat(c.future[:]...)
 	return stats
 }
 
@@ -193,6 +197,7 @@ func (c *Cleaner) schedule(ctx context.Context, pool cleanerPool, threads int, b
 		case l := <-finished:
 			delete(running, l)
 		case <-time.After(backoff):
+		case <-c.store.shortage.Changed():
 		case <-ctx.Done():
 		}
 	}
@@ -215,6 +220,7 @@ func (c *Cleaner) dueLogs(pool cleanerPool, running map[*Log]bool) (due []dirtyL
 	c.mu.Unlock()
 	var ratio float64
 	var overdue time.Duration
+	var future []FutureTimestamp
 	for tp, l := range c.store.Logs() {
 		if !pool.has(l) || !l.Config().Compaction.Enabled || l.Err() != nil {
 			continue
@@ -225,6 +231,9 @@ func (c *Cleaner) dueLogs(pool cleanerPool, running map[*Log]bool) (due []dirtyL
 		}
 		d, err := l.dirtiness(c.highWatermark(l.TopicID(), tp.Partition))
 		ratio, overdue = max(ratio, d.ratio()), max(overdue, d.overdue)
+		if d.future != nil {
+			future = append(future, *d.future)
+		}
 		if d.due {
 			due = append(due, dirtyLog{tp, l, d})
 		} else {
@@ -236,7 +245,7 @@ func (c *Cleaner) dueLogs(pool cleanerPool, running map[*Log]bool) (due []dirtyL
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.uncleanable, func(l *Log, _ UncleanableLog) bool { return pool.has(l) && !compacted[l] })
 	maps.DeleteFunc(c.interruptions, func(l *Log, _ int) bool { return pool.has(l) && !compacted[l] })
-	c.maxRatio[pool], c.maxOverdue[pool] = ratio, overdue
+	c.maxRatio[pool], c.maxOverdue[pool], c.future[pool] = ratio, overdue, future
 	if pool == userPool { // the checks of the internal topics would hide a backlog
 		c.stats.LastCheck = now
 	}

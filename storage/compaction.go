@@ -137,6 +137,8 @@ type dirtiness struct {
 	cleanBytes, dirtyBytes int64
 	// overdue is by how much the first dirty record exceeds max.compaction.lag.ms.
 	overdue time.Duration
+	// future is the segment at which min.compaction.lag.ms ends the dirty section, if its timestamp is in the future.
+	future *FutureTimestamp
 	// due is set if a pass up to end should run.
 	due bool
 }
@@ -163,7 +165,7 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	active := l.activeLocked()
 	wanted := c.wanted > max(active.Base, l.localStartLocked()) && c.wanted <= stable
 	overdue := cfg.hasMaxLag() && now.Sub(active.Created).Milliseconds() > cfg.MaxLagMs
-	if active.Size > 0 && (wanted || overdue || l.delaysTakeoverLocked()) {
+	if active.Size > 0 && (wanted || overdue || l.delaysTakeoverLocked() || l.holdsScarceSpaceLocked()) {
 		if err := l.rollLocked(appendSet{first: l.leo, next: l.leo}); err != nil {
 			return dirtiness{}, err
 		}
@@ -172,6 +174,8 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	switch {
 	case err != nil:
 	case d.dirtyBytes > 0 && (d.ratio() > cfg.MinDirtyRatio || d.overdue > 0):
+		d.due = true
+	case l.isWorthCleaningEarly(d.dirtyBytes, d.cleanBytes):
 		d.due = true
 	case d.dirtyBytes > 0 && c.unfinished > d.firstDirty:
 		d.end, d.due = min(d.end, c.unfinished), true
@@ -184,6 +188,19 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	}
 	d.due = d.due && !l.postponesCleaningLocked()
 	return d, err
+}
+
+// isWorthCleaningEarly reports whether a shortage of space justifies a pass for some dirty bytes, whatever
+// min.cleanable.dirty.ratio says. A volume can be tight for months, and each pass reads the whole log, so the log
+// must have grown by a quarter. On a full volume it cannot grow.
+func (l *Log) isWorthCleaningEarly(dirtyBytes, otherBytes int64) bool {
+	return dirtyBytes >= leastTightBytes && (l.owner.Full() || (l.owner.tight() && dirtyBytes >= otherBytes/4))
+}
+
+// holdsScarceSpaceLocked reports whether the active segment should roll, so that it can be cleaned early.
+func (l *Log) holdsScarceSpaceLocked() bool {
+	active := l.activeLocked().Size
+	return l.shortOfSpace() && l.isWorthCleaningEarly(active, l.sizeLocked()-active)
 }
 
 // dirtySectionLocked measures the dirty section. It ends at the last stable offset, or at
@@ -202,6 +219,7 @@ func (l *Log) dirtySectionLocked(stable int64, now time.Time) (dirtiness, error)
 		}
 		if cfg.MinLagMs > 0 {
 			if newest, err := l.newestLocked(s); err != nil || newest > l.ageTime().UnixMilli()-cfg.MinLagMs {
+				d.future = l.futureTimestamp(newest, end)
 				return d, err
 			}
 		}

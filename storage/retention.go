@@ -36,22 +36,29 @@ type Retained struct {
 func (l *Log) Retain(highWatermark int64) (Retained, error) {
 	r, err := l.raiseStart(highWatermark)
 	if err != nil {
-		return r, err
+		return r.Retained, err
 	}
-	return l.removeExpired(r, highWatermark)
+	return l.removeExpired(r.Retained, highWatermark)
+}
+
+// expiry is the result of the first half of Retain.
+type expiry struct {
+	Retained
+	// future is the oldest segment that stays, if its timestamp is in the future.
+	future *FutureTimestamp
 }
 
 // raiseStart is the first half of Retain. It removes no file.
-func (l *Log) raiseStart(highWatermark int64) (Retained, error) {
+func (l *Log) raiseStart(highWatermark int64) (expiry, error) {
 	if err := l.confirmExtendedClaim(); err != nil {
-		return Retained{}, err
+		return expiry{}, err
 	}
 	l.mu.Lock()
 	keep, before, leader := l.retentionLocked(highWatermark), l.decidedStartLocked(), l.start.leader
 	l.mu.Unlock()
 	if keep.Ms >= 0 {
 		if err := l.confirmAges(0, keep.NowMs-keep.Ms); err != nil {
-			return Retained{}, err
+			return expiry{}, err
 		}
 	}
 	r, err := l.expire(highWatermark)
@@ -95,10 +102,10 @@ func (l *Log) removeExpired(r Retained, highWatermark int64) (Retained, error) {
 }
 
 // expire moves the log start behind the segments that are not kept.
-func (l *Log) expire(highWatermark int64) (Retained, error) {
+func (l *Log) expire(highWatermark int64) (expiry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var r Retained
+	var r expiry
 	if err := l.usableLocked(); err != nil || l.cutting {
 		return r, err
 	}
@@ -109,6 +116,9 @@ func (l *Log) expire(highWatermark int64) (Retained, error) {
 		return r, err
 	}
 	n := expired(aged, keep)
+	if n < len(aged) && !aged[n].Active {
+		r.future = l.futureTimestamp(aged[n].NewestMs, aged[n].End)
+	}
 	active := l.activeLocked()
 	size, age := l.rollAtLocked()
 	// The leader has deleted all records of the active segment.
@@ -221,6 +231,7 @@ func (s *Store) retain(ctx context.Context, highWatermarks iter.Seq2[protocol.To
 	}
 	// After an error, a log was deleted meanwhile, or its directory is offline, which was logged.
 	var all []raised
+	var future []FutureTimestamp
 	for tp, highWatermark := range highWatermarks {
 		if ctx.Err() != nil {
 			return
@@ -230,10 +241,15 @@ func (s *Store) retain(ctx context.Context, highWatermarks iter.Seq2[protocol.To
 			continue
 		}
 		l.resumeCut()
-		if _, err := l.raiseStart(highWatermark); err == nil {
+		r, err := l.raiseStart(highWatermark)
+		if err == nil {
 			all = append(all, raised{tp, l, highWatermark})
 		}
+		if r.future != nil {
+			future = append(future, *r.future)
+		}
 	}
+	s.futureTimestamps.Store(&future)
 	for _, one := range all {
 		if ctx.Err() != nil {
 			return

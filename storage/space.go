@@ -18,7 +18,7 @@ import (
 //
 // First, the volume becomes tight: its free space falls below tightBelow. Logs with a retention
 // limit then roll early, so that retention can delete more. Retention runs after each such roll,
-// and deleted logs are removed without the usual delay.
+// compacted logs are rolled and cleaned early, and deleted logs are removed without the usual delay.
 //
 // Second, the free space falls to the reserve, and appends from clients are refused. Appends by
 // followers are refused at half of the reserve, or at a third for the coordinators' topics. The
@@ -306,8 +306,8 @@ const (
 	volumeFine  = "log directory has space again"
 )
 
-// watch checks a volume's free space. If space is short, it triggers retention and the removal of
-// deleted logs. It returns the message for the volume's state, and logs that message if the state
+// watch checks a volume's free space. If space is short, it triggers retention, the cleaner and the
+// removal of deleted logs. It returns the message for the volume's state, and logs that message if the state
 // has changed since the previous call. If the check fails, the state stays the same.
 func (s *Store) watch(d *Dir, said string) string {
 	if err := d.look(); err != nil {
@@ -325,6 +325,7 @@ func (s *Store) watch(d *Dir, said string) string {
 	if now != volumeFine || d.Full() {
 		s.retainSoon()
 		s.signal()
+		s.shortage.Notify()
 	}
 	if now != said && (said != "" || now != volumeFine) {
 		event.Str("path", d.path).Int64("free", free).Int64("total", total).Msg(now)

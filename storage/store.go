@@ -9,11 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/internal/base/saturate"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/filecache"
 	"github.com/klamm/klamm/protocol"
 )
@@ -143,6 +145,10 @@ type Store struct {
 	flushers map[*Dir]flusher
 	// retainNow requests a retention pass. Size 1 is enough, because one pass serves all requests.
 	retainNow chan struct{}
+	// futureTimestamps is nil until the first retention pass.
+	futureTimestamps atomic.Pointer[[]FutureTimestamp]
+	// shortage wakes the cleaner at each check that finds a volume short of space.
+	shortage wait.Broadcast
 	// toEvict are the logs that wait for an eviction, evictQueue at most.
 	toEvict chan *Log
 }

@@ -1,0 +1,82 @@
+package storage
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/klamm/klamm/protocol/batch"
+)
+
+// newLogWithDefaultSegments returns a log in which ten keys have been overwritten with 4 MB.
+func newLogWithDefaultSegments(t *testing.T, change func(*CompactionConfig)) *compactedLog {
+	c := newCompactedLog(t)
+	c.configure(func(cfg *LogConfig) {
+		cfg.SegmentBytes, cfg.SegmentIndexBytes, cfg.Compaction.MinDirtyRatio = 1<<30, 10<<20, 1
+		change(&cfg.Compaction)
+	})
+	for i := range 80 {
+		c.put(string(rune('a'+i%10)) + "=" + strings.Repeat("v", 50_000))
+	}
+	return c
+}
+
+func (c *compactedLog) setVolume(bytes int64) {
+	c.mem.SetVolume(bytes)
+	check(c.t, c.owner.look())
+}
+
+func TestLogIsRolledAndCleanedEarlyOnlyWhileSpaceIsShort(t *testing.T) {
+	c := newLogWithDefaultSegments(t, func(*CompactionConfig) {})
+	c.setVolume(20 << 20)
+	if passes := c.cleanDue(); passes != 0 {
+		t.Errorf("with enough space, there were %d passes", passes)
+	}
+	c.setVolume(7 << 20)
+	if passes := c.cleanDue(); passes != 1 || c.Size() > 600_000 {
+		t.Errorf("after %d passes, the log has %d bytes", passes, c.Size())
+	}
+	c.verify("after the early pass")
+}
+
+func TestEarlyCleaningKeepsTheMinimumLagAndTheBound(t *testing.T) {
+	c := newLogWithDefaultSegments(t, func(cfg *CompactionConfig) { cfg.MinLagMs = time.Hour.Milliseconds() })
+	c.setVolume(7 << 20)
+	if passes := c.cleanDue(); passes != 0 {
+		t.Errorf("within min.compaction.lag.ms, there were %d passes", passes)
+	}
+	c.wait(2 * time.Hour)
+	if _, ran, err := c.pass(0); ran || err != nil {
+		t.Errorf("above its bound, the cleaner has run: %v, %v", ran, err)
+	}
+	if passes := c.cleanDue(); passes != 1 {
+		t.Errorf("after min.compaction.lag.ms, there were %d passes", passes)
+	}
+}
+
+func TestLogOfUniqueKeysIsNotCleanedAgainAndAgainOnATightVolume(t *testing.T) {
+	c := newLogWithDefaultSegments(t, func(*CompactionConfig) {})
+	for i := range 100 {
+		c.put(strings.Repeat("k", i+2) + "=" + strings.Repeat("v", 100_000))
+	}
+	c.setVolume(26 << 20)
+	c.cleanDue()
+	c.put("new=" + strings.Repeat("v", 2<<20))
+	c.setVolume(24 << 20)
+	if passes := c.cleanDue(); passes != 0 || !c.owner.tight() {
+		t.Errorf("a fifth of new data has caused %d passes; the volume is tight: %v", passes, c.owner.tight())
+	}
+}
+
+func TestCleanerGetsPastAHugeCompressedKey(t *testing.T) {
+	c, key := newCompactedLog(t), strings.Repeat("k", 9<<20)
+	c.configure(func(cfg *LogConfig) { cfg.SegmentBytes = 16 << 20 })
+	c.put(key + "=uncompressed")
+	c.putAs(batch.Options{Codec: batch.CodecLZ4}, key+"=old", "a=1")
+	c.putAs(batch.Options{Codec: batch.CodecLZ4}, key+"=")
+	c.put("a=2")
+	c.cleanAll()
+	c.wait(2 * deleteRetention)
+	c.cleanDue()
+	c.expect("- a=2")
+}
