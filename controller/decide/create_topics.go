@@ -8,6 +8,7 @@ import (
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/record"
 	"github.com/klamm/klamm/protocol"
@@ -138,6 +139,9 @@ func createTopic(
 	if err != nil {
 		return nil, none, err
 	}
+	if configs, err = completeInternalConfigs(topic.Topic, configs, policies.tiers.defaults); err != nil {
+		return nil, none, err
+	}
 	origin, err := beginRestore(topic, policies.tiers)
 	if err != nil {
 		return nil, none, err
@@ -206,6 +210,20 @@ func topicConfigs(topic string, given []kmsg.CreateTopicsRequestTopicConfig, tie
 		return nil, nil
 	}
 	return settings, tiers.validateTopic(topic, overrides)
+}
+
+// completeInternalConfigs adds the configs that a new internal topic needs, and that it would not inherit.
+func completeInternalConfigs(topic string, settings []setting, defaults config.Layers) ([]setting, error) {
+	if !protocol.IsInternalTopic(topic) {
+		return settings, nil
+	}
+	defaults.Topic = lookupOf(settings)
+	for _, required := range policy.MissingConfigs(topic, config.ResolveTopic(defaults)) {
+		if _, isGiven := defaults.Topic(required.Key); !isGiven {
+			settings = append(settings, setting{required.Key, required.Value})
+		}
+	}
+	return settings, policy.CheckInternalConfigs(topic, defaults, nil, lookupOf(settings))
 }
 
 func configRecords(img *metadata.Image, topic string, settings []setting) []record.Record {

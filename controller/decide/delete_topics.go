@@ -1,6 +1,8 @@
 package decide
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/metadata"
@@ -30,10 +32,10 @@ func DeleteTopics(img *metadata.Image, req *kmsg.DeleteTopicsRequest, env Env) (
 		}
 		return nil, d.resp
 	}
-	topics, protection := d.resolve(d.validate(wanted)), protectionOf(img)
+	topics, policies := d.resolve(d.validate(wanted)), policyOf(img, env)
 	var records []record.Record
 	for _, t := range topics {
-		err := protection.CheckDeletion(t.Name)
+		err := cmp.Or(policies.CheckDeletion(t.Name), policies.CheckInternalDeletion(t.Name))
 		if err == nil {
 			err = env.Admit.charge(t.NumPartitions())
 		}

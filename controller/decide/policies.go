@@ -70,7 +70,11 @@ func (p *configPolicy) checkCreation(name string, replicas [][]protocol.NodeID, 
 
 // checkTopic judges the new configs of a topic.
 func (p *configPolicy) checkTopic(res metadata.Resource, configs map[string]string) error {
-	return p.CheckConfigs(res.Name, p.tiers.img.ConfigsOf(res), config.FromMap(configs), p.inherited)
+	before, after := p.tiers.img.ConfigsOf(res), config.FromMap(configs)
+	if err := policy.CheckInternalConfigs(res.Name, p.tiers.defaults, before, after); err != nil {
+		return err
+	}
+	return p.CheckConfigs(res.Name, before, after, p.inherited)
 }
 
 // accept is tiering.accept for a topic or a broker, followed by the policy.

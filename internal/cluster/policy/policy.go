@@ -129,7 +129,7 @@ func (p *Policy) CheckGrowth(topic string, partitions int) error {
 	if p.maxPartitions > 0 && partitions > p.maxPartitions && p.governs(topic) {
 		return p.manyPartitions(topic, partitions).err()
 	}
-	return p.checkReadable(topic)
+	return cmp.Or(p.checkState(topic, "Adding partitions to"), p.checkReadable(topic))
 }
 
 // CheckReplicas judges a change of one partition's replication factor.
