@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,6 +13,7 @@ import (
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -45,6 +47,8 @@ var coordinatorTopics = []internalTopic{
 type internalTopics struct {
 	*services
 	wake chan struct{} // size 1: a token means that a topic has been refused
+	// misplacedGroups is the sum of what the group coordinator's machines have last reported.
+	misplacedGroups atomic.Int64
 
 	mu sync.Mutex
 	// refused has the last refusal of each topic that does not exist.
@@ -202,6 +206,37 @@ func (t *internalTopics) problems() (all []problem.Problem) {
 			all = append(all, problem.New(kind, "%s %s, because %s cannot be created: %s is %d on broker %d, and the cluster has %d usable broker(s); add brokers, or lower the key and restart",
 				topic.users, effect, topic.name, topic.settings+"replication.factor", replicas, id, brokers))
 		}
+	}
+	return all
+}
+
+// newMisplacedCount returns the function to which one machine of the group coordinator reports.
+func (t *internalTopics) newMisplacedCount() func(groups int) {
+	last := 0
+	return func(groups int) {
+		t.misplacedGroups.Add(int64(groups - last))
+		last = groups
+	}
+}
+
+// changeProblems lists the internal topics with a change that a controller now refuses. Kafka and earlier releases
+// accept such changes.
+func (t *internalTopics) changeProblems() (all []problem.Problem) {
+	img := t.broker.Image()
+	for _, topic := range coordinatorTopics {
+		if _, exists := img.Topic(topic.name); !exists {
+			continue
+		}
+		for _, required := range policy.MissingConfigs(topic.name, config.ResolveTopic(t.configs.topicLayers(img, topic.name))) {
+			all = append(all, problem.New(problem.ConfigIgnored,
+				"the %s of %s would lose the state of %s, so klamm's brokers apply %[1]s=%[4]s instead, which Kafka and earlier releases do not; run klamm config set topics/%[2]s %[1]s=%[4]s",
+				required.Key, topic.name, topic.users, required.Value))
+		}
+	}
+	if groups := t.misplacedGroups.Load(); groups > 0 {
+		all = append(all, problem.New(problem.InternalTopicGrown,
+			"broker %d has the offsets of %d group(s) that their clients cannot find, because partitions were added to %s; check where the groups are, and correct that with klamm group reset-offsets",
+			t.Config.Node.ID, groups, protocol.OffsetsTopic))
 	}
 	return all
 }

@@ -1,8 +1,10 @@
 package role
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -22,14 +24,15 @@ import (
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (s *services) problems() []problem.Problem {
 	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.voteProblems(), s.retentionProblems(), s.diskProblems(), s.NodeProblems(), s.limitProblems(),
-		s.overloadProblems(), s.evictionProblems(), s.stateTopics.problems(), s.backupState().problems(), s.configProblems(), s.transactions.Service().Problems())
+		s.overloadProblems(), s.evictionProblems(), s.stateTopics.problems(), s.stateTopics.changeProblems(), s.backupState().problems(),
+		s.configProblems(), s.transactions.Service().Problems())
 	if hang := s.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
 		return append(all, problem.New(problem.DiskHanging, "a write to a log directory of broker %d has hung for %v; check its disks",
 			s.Config.Node.ID, hang.Round(time.Second)))
 	}
 	return slices.Concat(all, s.offlineReplicaProblems(), s.damageProblems(), s.tierState().problems(), s.lostStoreProblems(), s.restoreProblems(), s.mirrorProblems(),
-		s.balancer.Problems(), s.strays.problems())
+		s.balancer.Problems(), s.strays.problems(), s.stalledTaskProblems(), s.producerLimitProblems())
 }
 
 func (s *services) metadataProblems() []problem.Problem {
@@ -72,6 +75,29 @@ func (s *services) limitProblems() (all []problem.Problem) {
 				"broker %d refuses clients at its limit for %s, with %d of %d %s in use; %s, or give the broker more memory (docs/operate/runbook.md#a-limit-is-reached)",
 				s.Config.Node.ID, limit.what, limit.Used, limit.Limit, limit.unit, limit.remedy))
 		}
+	}
+	return all
+}
+
+// producerLimitProblems names the topics with the most producer states, while those fill their limit. Each topic has a
+// problem of its own, which only a principal that may describe the topic gets.
+func (s *services) producerLimitProblems() (all []problem.Problem) {
+	total := s.store.ProducerStates()
+	if total < s.Budget.ProducerStates {
+		return nil
+	}
+	states := make(map[string]int)
+	for tp, log := range s.store.Logs() {
+		states[tp.Topic] += log.ProducerStates()
+	}
+	topics := slices.SortedFunc(maps.Keys(states), func(a, b string) int { return cmp.Or(states[b]-states[a], cmp.Compare(a, b)) })
+	for i, topic := range topics {
+		if i > 0 && states[topic] < total/5 {
+			break
+		}
+		all = append(all, problem.New(problem.LimitReached,
+			"topic %s has %d of the %d producer states of broker %d; look for an application that creates a producer for each request to it",
+			topic, states[topic], total, s.Config.Node.ID).OfTopic(topic))
 	}
 	return all
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
+	"github.com/klamm/klamm/internal/cluster/policy"
 	"github.com/klamm/klamm/internal/unsupported"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -15,8 +16,8 @@ import (
 // topic returns the settings of a topic's logs and producers, from the topic's own configs down to
 // server.properties and Kafka's defaults.
 func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
-	layers := img.Layers(c.node, c.static)
-	layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
+	layers := c.topicLayers(img, topic)
+	layers.Topic = policy.WithRequiredConfigs(topic, layers)
 	v := config.ResolveTopic(layers)
 	if _, isSet := layers.Topic(flushMessages.Name); !isSet && protocol.IsInternalTopic(topic) && hasFlushedTopic(img) {
 		v.FlushMessages = 1 // the transactions and offsets of that topic must last as long as its records
@@ -77,6 +78,12 @@ func (c configs) topic(img *metadata.Image, topic string) replica.TopicConfig {
 		cfg.Level = int(v.ZstdLevel)
 	}
 	return cfg
+}
+
+func (c configs) topicLayers(img *metadata.Image, topic string) config.Layers {
+	layers := img.Layers(c.node, c.static)
+	layers.Topic = img.ConfigsOf(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
+	return layers
 }
 
 var flushMessages, _ = config.TopicKey("flush.messages")

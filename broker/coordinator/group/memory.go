@@ -154,6 +154,9 @@ func (m *Machine) Release() {
 	}
 	m.offsets.release()
 	m.pending.release()
+	if m.reportMisplaced != nil {
+		m.reportMisplaced(0)
+	}
 }
 
 // offsetSize includes the key, because deleting a group builds a tombstone for

@@ -89,6 +89,13 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} has paused or delayed compaction and the deletion of records by age.
           description: klamm cluster health says why. See docs/operate/runbook.md#retention-is-paused.
+      - alert: KlammTaskStalled
+        expr: klamm_problems{kind="task_stalled"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A background task of broker {{ $labels.instance }}, such as compaction, makes no progress.
+          description: klamm cluster health says why. See docs/operate/runbook.md#a-background-task-has-stalled.
       - alert: KlammLimitReached
         expr: klamm_problems{kind="limit_reached"} > 0
         for: 5m

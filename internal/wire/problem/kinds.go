@@ -28,7 +28,10 @@ const (
 	// InternalTopicBlocked becomes InternalTopicMissing once a client has needed the topic.
 	InternalTopicBlocked Kind = "internal_topic_blocked"
 	InternalTopicMissing Kind = "internal_topic_missing"
+	InternalTopicGrown   Kind = "internal_topic_grown"
 
+	// TaskStalled is for every background task that has no kind of its own.
+	TaskStalled     Kind = "task_stalled"
 	RetentionPaused Kind = "retention_paused"
 	ClockAhead      Kind = "clock_ahead"
 
@@ -115,6 +118,8 @@ var descriptions = []description{
 	{ControllerWithoutVote, Warning, oneBroker, "nodes.md#add-a-voter"},
 	{InternalTopicBlocked, Warning, oneBroker, "runbook.md#an-internal-topic-is-missing"},
 	{InternalTopicMissing, Error, oneBroker, "runbook.md#an-internal-topic-is-missing"},
+	{InternalTopicGrown, Warning, oneBroker, "runbook.md#a-stuck-consumer"},
+	{TaskStalled, Warning, oneBroker, "runbook.md#a-background-task-has-stalled"},
 	{RetentionPaused, Warning, oneBroker, "runbook.md#retention-is-paused"},
 	{ClockAhead, Warning, oneBroker, "runbook.md#retention-is-paused"},
 	{HangingTransaction, Error, oneBroker, "runbook.md#a-stuck-consumer"},

@@ -160,6 +160,19 @@ tests:
             exp_annotations:
               summary: Broker a has paused or delayed compaction and the deletion of records by age.
               description: klamm cluster health says why. See docs/operate/runbook.md#retention-is-paused.
+  - name: a log cannot be compacted
+    interval: 1m
+    input_series:
+      - {series: 'klamm_problems{instance="a", kind="task_stalled", severity="warning"}', values: 1x40}
+    alert_rule_test:
+      - {eval_time: 16m, alertname: KlammTaskStalled, exp_alerts: []}
+      - eval_time: 31m
+        alertname: KlammTaskStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: task_stalled}
+            exp_annotations:
+              summary: A background task of broker a, such as compaction, makes no progress.
+              description: klamm cluster health says why. See docs/operate/runbook.md#a-background-task-has-stalled.
   - name: the backup has problems
     interval: 1m
     input_series:
