@@ -75,13 +75,19 @@ func Load(t *testing.T, name string) Mutation {
 			edit.old = text
 		case "new":
 			edit.new = text
-			m.edits = append(m.edits, edit)
+			if edit.file == "" || edit.old == "" {
+				t.Fatalf("mutation %s: a section \"new\" must follow the sections \"file\" and \"old\"", name)
+			}
+			m.edits, edit = append(m.edits, edit), fileEdit{}
 		case "caught by":
 			args, failure, _ := strings.Cut(text, "\n")
 			m.checks = append(m.checks, requiredFailure{strings.Fields(args), regexp.MustCompile(failure)})
 		default:
 			t.Fatalf("mutation %s: unknown section %q", name, section.Name)
 		}
+	}
+	if edit != (fileEdit{}) {
+		t.Fatalf("mutation %s: the last edit lacks the section \"new\"", name)
 	}
 	return m
 }
