@@ -46,7 +46,7 @@ func TestDeletionDoesNotWaitForAWholeLongFlush(t *testing.T) {
 		t.Fatalf("the flush has not released its lock for the deletion: %v", err)
 	}
 	check(t, <-deleted)
-	if _, err := f.flushUntilContended(segments); err == nil || synced.Load() != 1 {
+	if err := f.Flush(math.MaxInt64); err == nil || synced.Load() != 1 {
 		t.Errorf("the flush has synced %d segments, and then returned %v; want 1 and an error", synced.Load(), err)
 	}
 	check(t, f.owner.Err())
