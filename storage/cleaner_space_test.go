@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -79,4 +80,28 @@ func TestCleanerGetsPastAHugeCompressedKey(t *testing.T) {
 	c.wait(2 * deleteRetention)
 	c.cleanDue()
 	c.expect("- a=2")
+}
+
+func TestEarlyPassWhoseCopyDoesNotFitRefusesNoProducer(t *testing.T) {
+	c := newLogWithDefaultSegments(t, func(cfg *CompactionConfig) { cfg.MinDirtyRatio = 0.5 })
+	for i := range 100 {
+		c.put(strings.Repeat("k", i+2) + "=" + strings.Repeat("v", 100_000))
+	}
+	c.setVolume(20 << 20)
+	_, _, err := c.pass(c.LEO())
+	if status := c.owner.SpaceStatus(); !errors.Is(err, errNoCleaningRoom) || status.Full || status.RefusedWrites > 0 {
+		t.Errorf("the pass has returned %v, and left the volume at %+v", err, status)
+	}
+}
+
+func TestSmallLogIsCleanedOnAFullVolume(t *testing.T) {
+	c := newCompactedLog(t)
+	c.configure(func(cfg *LogConfig) { cfg.SegmentBytes, cfg.SegmentIndexBytes = 1<<30, 10<<20 })
+	for range 10 {
+		c.put("a=" + strings.Repeat("v", 50_000))
+	}
+	c.owner.space.full.Store(true)
+	if passes := c.cleanDue(); passes != 1 || c.Size() > 60_000 {
+		t.Errorf("after %d passes, the log has %d bytes", passes, c.Size())
+	}
 }

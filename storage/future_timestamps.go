@@ -17,8 +17,9 @@ type FutureTimestamp struct {
 // futureToleranceMs is the default of message.timestamp.after.max.ms, within which a producer's clock may be ahead.
 const futureToleranceMs = 3_600_000
 
-// futureTimestamp describes a closed segment if its largest timestamp is in the future, and otherwise returns nil.
-func (l *Log) futureTimestamp(newestMs, end int64) *FutureTimestamp {
+// FutureTimestamp describes a closed segment, given its largest timestamp and the offset behind it. It returns nil
+// unless that timestamp is in the future.
+func (l *Log) FutureTimestamp(newestMs, end int64) *FutureTimestamp {
 	if newestMs == unknownAge || newestMs <= l.now().UnixMilli()+futureToleranceMs {
 		return nil
 	}

@@ -117,7 +117,7 @@ func (l *Log) expire(highWatermark int64) (expiry, error) {
 	}
 	n := expired(aged, keep)
 	if n < len(aged) && !aged[n].Active {
-		r.future = l.futureTimestamp(aged[n].NewestMs, aged[n].End)
+		r.future = l.FutureTimestamp(aged[n].NewestMs, aged[n].End)
 	}
 	active := l.activeLocked()
 	size, age := l.rollAtLocked()

@@ -166,11 +166,11 @@ func (d *Dir) admit(n int64, by writer) error {
 	return nil
 }
 
-// repairFloor returns how many bytes a repair that begins now must leave free. A repair's copies of
-// segments are temporary and may turn out not to fit, so they must not cause produce requests to be
-// refused. On a full volume those requests are refused anyway, and a repair may use as much space
-// as replication.
-func (d *Dir) repairFloor() int64 {
+// copyFloor returns how many bytes a repair or an early pass of the cleaner must leave free if it begins
+// now. Their copies of segments are temporary and may turn out not to fit, so they must not cause produce
+// requests to be refused. On a full volume those requests are refused anyway, and the copies may use as
+// much space as replication.
+func (d *Dir) copyFloor() int64 {
 	if d == nil {
 		return 0
 	}
@@ -184,11 +184,16 @@ func (d *Dir) repairFloor() int64 {
 
 var errNoRepairRoom = fmt.Errorf("%w: too little space for the copies that a repair needs; free space for two segments", protocol.ErrKafkaStorageError)
 
-// admitAbove refuses a write that would leave less than floor. Unlike admit, it does not mark the
+// fitsAbove reports whether a write would leave at least floor free. Unlike admit, it does not mark the
 // directory as full.
-func (d *Dir) admitAbove(floor, n int64) error {
+func (d *Dir) fitsAbove(floor, n int64) bool {
 	fits := func() bool { return d == nil || d.space.total.Load() == 0 || d.space.free.Load()-n >= floor }
-	if !fits() && d.look() == nil && !fits() {
+	return fits() || d.look() != nil || fits()
+}
+
+// admitAbove refuses a repair's write that would leave less than floor.
+func (d *Dir) admitAbove(floor, n int64) error {
+	if !d.fitsAbove(floor, n) {
 		return fmt.Errorf("log directory %s: %w", d.path, errNoRepairRoom)
 	}
 	return nil
