@@ -51,6 +51,9 @@ func (run *produceRun) validate(e *produceEntry, req *server.Request) error {
 	if config.Recompress && e.batch.Codec() != config.Codec {
 		return e.recompress(config, result.RecordBytes)
 	}
+	if config.Compacted {
+		return batch.CheckRewritable(e.batch, result.RecordBytes)
+	}
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"math"
 
 	"github.com/klamm/klamm/internal/base/reuse"
+	"github.com/klamm/klamm/protocol"
 )
 
 const (
@@ -21,6 +22,21 @@ const (
 	// horizon lengthens every record, and the producer may have compressed harder.
 	maxFilterGrowth = 32 << 20
 )
+
+// CheckRewritable returns protocol.ErrMessageTooLarge if a Filter might fail to rewrite a validated batch, because its
+// producer has compressed it far better than the Filter can. recordBytes is Result.RecordBytes.
+func CheckRewritable(b Batch, recordBytes int64) error {
+	limit := min(2*len(b)+maxFilterGrowth/2, math.MaxInt32) // the other half is for a delete horizon
+	if recordBytes <= int64(limit) {
+		return nil
+	}
+	_, err := RecompressWithin(b, b.Codec(), b.Codec().DefaultLevel(), recordBytes, limit)
+	if errors.Is(err, protocol.ErrMessageTooLarge) {
+		return protocol.Errorf(protocol.ErrMessageTooLarge,
+			"The log cleaner could not rewrite this batch within %d bytes; send smaller batches, or compress them with a smaller window.", limit)
+	}
+	return err
+}
 
 // DeleteHorizon returns the time in milliseconds from which compaction may remove the
 // batch's tombstones or its transaction marker (KIP-534), if one is set.

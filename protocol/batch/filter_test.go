@@ -2,10 +2,16 @@ package batch
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"hash/crc32"
+	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/klamm/klamm/protocol"
 )
 
 func filterInput(t testing.TB, opts Options, valueSize int) Batch {
@@ -126,4 +132,32 @@ func FuzzFilter(f *testing.F) {
 			t.Errorf("got %v, %v; want %v", got, err, want)
 		}
 	})
+}
+
+func TestOnlyABatchThatTheFilterCannotRewriteIsRefused(t *testing.T) {
+	block := make([]byte, 2*smallBatch) // it repeats outside of the filter's window
+	_, _ = rand.NewChaCha8([32]byte{}).Read(block)
+	for _, tc := range []struct {
+		value []byte
+		want  error
+	}{
+		{make([]byte, 64<<20), nil},
+		{bytes.Repeat(block, 8), protocol.ErrMessageTooLarge},
+	} {
+		plain := build(t, Options{}, Record{Key: []byte("k"), Value: tc.value})
+		encoder, err := zstd.NewWriter(nil, zstd.WithWindowSize(16<<20), zstd.WithEncoderConcurrency(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := Batch(encoder.EncodeAll(plain.Records(), slices.Clone(plain[:HeaderSize])))
+		b.finish(int16(CodecZstd), 0, 0, 1)
+		var f Filter
+		if err := f.Scan(b, func(KeyedRecord) {}); err != nil {
+			t.Fatal(err)
+		}
+		_, rewriteErr := f.Rewrite([]bool{true}, CodecZstd, 1)
+		if err := CheckRewritable(b, int64(len(plain.Records()))); !errors.Is(err, tc.want) || !errors.Is(rewriteErr, tc.want) {
+			t.Errorf("a batch of %d bytes: the check returns %v and the rewrite %v, want %v", len(b), err, rewriteErr, tc.want)
+		}
+	}
 }
