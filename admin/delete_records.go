@@ -40,6 +40,9 @@ func (c *Client) PlanRecordDeletion(ctx context.Context, topic string, partition
 	if before.inFuture() {
 		return nil, fmt.Errorf("%s is in the future; to delete all records, use the position end", before.time.UTC().Format(time.RFC3339))
 	}
+	if protocol.IsInternalTopic(topic) {
+		return nil, refusal(protocol.ErrInvalidTopicException, new(fmt.Sprintf("only its coordinator removes records from the internal topic %q", topic)))
+	}
 	return call(ctx, c, func(ctx context.Context) (*RecordDeletion, error) {
 		t, err := c.selectedTopic(ctx, topic, partitions)
 		if err != nil {

@@ -161,6 +161,19 @@ func (c *Client) protection(ctx context.Context) policy.Protection {
 	return policy.NewProtection(settings)
 }
 
+// checkInternalDeletion returns the refusal that the deletion of an internal topic would get. It serves only to
+// inform, so it returns nil if the policies are unknown.
+func (c *Client) checkInternalDeletion(ctx context.Context, topic string) error {
+	if !protocol.IsInternalTopic(topic) {
+		return nil
+	}
+	settings, err := call(ctx, c, c.policySettings)
+	if err != nil {
+		return nil
+	}
+	return policy.New(settings).CheckInternalDeletion(topic)
+}
+
 // IsProtected reports whether klamm.policy.protected.topics matches a topic. It returns false if the
 // principal lacks DescribeConfigs on the cluster.
 func (c *Client) IsProtected(ctx context.Context, topic string) bool {

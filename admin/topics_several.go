@@ -103,7 +103,7 @@ func (c *Client) PlanTopicDeletion(ctx context.Context, texts ...string) (*Topic
 	found = distinct(found, func(t topicMetadata) string { return text(t.Topic) })
 	protection := c.protection(ctx)
 	found = slices.DeleteFunc(found, func(t topicMetadata) bool {
-		err := protection.CheckDeletion(text(t.Topic))
+		err := cmp.Or(protection.CheckDeletion(text(t.Topic)), c.checkInternalDeletion(ctx, text(t.Topic)))
 		if err != nil {
 			plan.Skipped = append(plan.Skipped, err)
 		}

@@ -26,6 +26,9 @@ func TestMistakesWithARunningNodeAreNamed(t *testing.T) {
 	n.expect(t, 0, "group save-offsets bil* -o "+saved)
 	n.expect(t, 0, "group reset-offsets --all --yes --from-file "+saved, `for group "billing"`)
 
+	n.expect(t, 1, "topic delete __consumer_offsets --dry-run", "would lose the offsets of groups")
+	n.expect(t, 1, "topic delete-records __consumer_offsets --before end --yes", "only its coordinator removes records")
+
 	const noPattern = `takes no pattern, so it does not change the 1 group(s) that match, such as "billing"`
 	n.expect(t, 2, "group reset-offsets bil*"+reset, noPattern)
 	n.expect(t, 2, "group reset-offsets bil* --yes --from-group billing", noPattern)

@@ -175,7 +175,7 @@ func TestBrokerDefaultsDoNotDeleteTheStateOfShareGroups(t *testing.T) {
 }
 
 func TestExemptionMustSpellOutAnInternalTopicAndHealthNamesTheGrowth(t *testing.T) {
-	w, apps := startWithState(t, "klamm.policy.exempt.topics=.*", "offsets.retention.check.interval.ms=10")
+	w, apps := startWithState(t, "klamm.policy.exempt.topics=.*|__consumer_offsets_old", "offsets.retention.check.interval.ms=10")
 	grow := &kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: protocol.OffsetsTopic, Count: 7}}}
 	resp, err := apps[0].call(grow)
 	if message := resp.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorMessage; !errors.Is(err, kerr.PolicyViolation) || !strings.Contains(*message, "the offsets of groups") {

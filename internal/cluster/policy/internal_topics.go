@@ -24,12 +24,14 @@ func (p *Policy) checkState(topic, step string) error {
 	if !protocol.IsInternalTopic(topic) {
 		return nil
 	}
-	if p.exempt != nil && p.exempt.MatchString(topic) && strings.Contains(p.exempt.String(), topic) {
+	if p.exempt != nil && p.exempt.MatchString(topic) && slices.Contains(strings.FieldsFunc(p.exempt.String(), isPatternSyntax), topic) {
 		return nil
 	}
 	return protocol.Errorf(protocol.ErrPolicyViolation, "%s the internal topic '%s' would lose %s. To do that anyway, add its whole name to %s.",
 		step, topic, stateOf[topic], config.PolicyExemptKey)
 }
+
+func isPatternSyntax(r rune) bool { return strings.ContainsRune(`.*+?|()[]{}^$\:`, r) }
 
 // CheckInternalDeletion judges DeleteTopics, after CheckDeletion.
 func (p *Policy) CheckInternalDeletion(topic string) error { return p.checkState(topic, "Deleting") }
@@ -42,7 +44,7 @@ type RequiredConfig struct {
 }
 
 var (
-	compactedState = []RequiredConfig{{"cleanup.policy", "compact", func(t config.Topic) bool { return !t.Delete }}}
+	compactedState = []RequiredConfig{{"cleanup.policy", "compact", func(t config.Topic) bool { return t.Compact && !t.Delete }}}
 	// The records of share groups are changes, so compaction would lose some. Their coordinator deletes the obsolete ones.
 	prunedState = []RequiredConfig{
 		{"cleanup.policy", "delete", func(t config.Topic) bool { return !t.Compact }},
@@ -59,6 +61,7 @@ func MissingConfigs(topic string, settings config.Topic) (missing []RequiredConf
 	required := compactedState
 	if topic == protocol.ShareGroupStateTopic {
 		required = prunedState
+		settings.Delete = settings.Delete || settings.Compact // the required policy brings the retention into effect
 	}
 	for _, r := range required {
 		if !r.isMet(settings) {
@@ -75,9 +78,6 @@ func WithRequiredConfigs(topic string, layers config.Layers) config.Lookup {
 		return layers.Topic
 	}
 	own, missing := layers.Topic, MissingConfigs(topic, config.ResolveTopic(layers))
-	if len(missing) > 0 && topic == protocol.ShareGroupStateTopic {
-		missing = prunedState // the policy delete brings the retention into effect
-	}
 	return func(key string) (string, bool) {
 		for _, r := range missing {
 			if r.Key == key {
@@ -101,7 +101,7 @@ func CheckInternalConfigs(topic string, defaults config.Layers, before, after co
 	for _, r := range missingWith(after) {
 		wasMissing := before != nil && slices.ContainsFunc(missingWith(before), func(old RequiredConfig) bool { return old.Key == r.Key })
 		if !wasMissing || !sameValue(before, after, r.Key) {
-			return protocol.Errorf(protocol.ErrInvalidConfig, "The internal topic '%s' needs %s=%s, or it would lose %s.", topic, r.Key, r.Value, stateOf[topic])
+			return protocol.Errorf(protocol.ErrInvalidConfig, "The internal topic '%s' needs %s=%s to keep %s.", topic, r.Key, r.Value, stateOf[topic])
 		}
 	}
 	return nil
