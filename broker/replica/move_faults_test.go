@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
@@ -132,4 +134,22 @@ func TestMoveWaitsForTheRepairOfASuspectedGapThatItHasYetToCopy(t *testing.T) {
 	w.wantStep(true, moveRetry, 1)
 	future, _ := w.store.Future(movingTP)
 	wantEqual(t, "the end of the future replica", future.LEO(), 0)
+}
+
+func TestFailingMoveIsReportedUntilItAdvances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, tasks := startMove(t), new(failure.Board)
+		w.manager.mover.cfg.Tasks = tasks
+		w.failWrites(syscall.ENOSPC)
+		go func() { _ = w.manager.RunMoves(t.Context()) }() // it returns nil
+		time.Sleep(time.Minute)
+		if stalls := tasks.Stalls(); len(stalls) != 1 || stalls[0].Topic != w.p.tp.Topic {
+			t.Errorf("the stalled tasks are %v", stalls)
+		}
+		w.failWrites(nil)
+		time.Sleep(time.Minute)
+		if stalls := tasks.Stalls(); len(stalls) != 0 {
+			t.Errorf("with space, the stalled tasks are %v", stalls)
+		}
+	})
 }

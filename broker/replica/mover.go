@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/workqueue"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/quota"
@@ -39,6 +40,8 @@ type MoveConfig struct {
 	// Rate limits all moves together (replica.alter.log.dirs.io.max.bytes.per.second). Default: no
 	// limit.
 	Rate *quota.Rate
+	// Tasks, if set, gets the failures of moves.
+	Tasks *failure.Board
 }
 
 const (
@@ -74,11 +77,24 @@ func (m *Manager) RunMoves(ctx context.Context) error {
 	m.mover.steps.Run(ctx, m.mover.cfg.Threads, func(p *Partition) {
 		buf := buffers.Get().(*[]byte)
 		defer buffers.Put(buf)
-		if again, delay := m.stepMove(p, buf); again {
+		again, delay := m.stepMove(p, buf)
+		if delay == 0 { // the move has advanced or ended
+			m.mover.cfg.Tasks.Report(moveTask(p.tp), nil)
+		}
+		if again {
 			m.mover.steps.AddAfter(p, delay)
 		}
 	})
 	return nil
+}
+
+func moveTask(tp protocol.TopicPartition) failure.Task {
+	return failure.Task{
+		Work:     "move " + tp.String() + " to another log directory",
+		Step:     "remove the cause, or cancel the move by assigning the replica to its current directory",
+		Topic:    tp.Topic,
+		Patience: 10 * time.Second,
+	}
 }
 
 // stepMove runs one step of a move, and grows the buffer if it must. It reports whether another step is
@@ -186,6 +202,7 @@ func (m *Manager) moveFailed(p *Partition, mv *move, err error) (again bool, del
 		m.dropMove(p, mv, "replica move cancelled")
 		return false, 0
 	}
+	m.mover.cfg.Tasks.Report(moveTask(p.tp), err)
 	level := zerolog.DebugLevel
 	if !mv.failing { // warn only once, since the step is retried every second
 		mv.failing, level = true, zerolog.WarnLevel

@@ -149,7 +149,7 @@ func (s *Security) loadSASL(e *endpoint, settings map[string]string) (*saslSide,
 		a.server, err = sasl.NewServer(sasl.ServerConfig{
 			Listener: name, Get: config.FromMap(settings), Static: config.FromMap(static),
 			JAASFile: s.properties.JAASFile(), Properties: s.properties,
-			Image: s.cfg.Image, Bootstrap: s.cfg.Bootstrap, ClusterID: s.cfg.ClusterID,
+			Image: s.cfg.Image, Bootstrap: s.cfg.Bootstrap, ClusterID: s.cfg.ClusterID, Tasks: s.cfg.Tasks,
 			TokenSecret: strings.TrimSpace(s.cfg.Node.Static["delegation.token.secret.key"]), Log: s.cfg.Log,
 		})
 		if err != nil {

@@ -16,6 +16,7 @@ import (
 	franz "github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/finding"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/security/sasl"
@@ -35,7 +36,9 @@ type Config struct {
 	// Bootstrap holds the records that a controller was formatted with. Controllers log in
 	// with their SCRAM credentials until the quorum has committed its first records.
 	Bootstrap []record.Record
-	Log       zerolog.Logger
+	// Tasks, if set, gets the failures of the SASL mechanisms' background work.
+	Tasks *failure.Board
+	Log   zerolog.Logger
 }
 
 // Security holds the TLS and SASL of one node. It is safe for concurrent use.

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/protocol"
@@ -67,6 +68,8 @@ type Config struct {
 	// Retrying, if set, is called by Run after each failed attempt to fetch. It may do slow work to
 	// find more addresses for Known.
 	Retrying func()
+	// Tasks, if set, gets the failures to fetch.
+	Tasks *failure.Board
 	// Due blocks until this node should fetch, or ctx is done. A controller fetches only while it
 	// does not receive the log through Raft. Due calls idle before it blocks. If Due is nil, the
 	// node always fetches.
@@ -233,6 +236,7 @@ func (f *Follower) Run(ctx context.Context) error {
 				f.lost()
 				backoff.Reset()
 				f.failing, failingSince = false, time.Time{}
+				f.cfg.Tasks.Report(fetchTask, nil)
 			})
 		}
 		err := f.round(ctx)
@@ -246,12 +250,14 @@ func (f *Follower) Run(ctx context.Context) error {
 			}
 			backoff.Reset()
 			f.failing, failingSince = false, time.Time{}
+			f.cfg.Tasks.Report(fetchTask, nil)
 			continue
 		case errors.Is(err, errNewLeader):
 			continue // keep the backoff: all controllers may name a deposed leader
 		case !errors.As(err, &again):
 			return err
 		}
+		f.cfg.Tasks.Report(fetchTask, err)
 		if failingSince.IsZero() {
 			failingSince = time.Now()
 		}
@@ -266,6 +272,12 @@ func (f *Follower) Run(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+var fetchTask = failure.Task{
+	Work:     "fetch the metadata log",
+	Step:     "check that a controller is active, that the node reaches it, and that the node's principal has ClusterAction",
+	Patience: time.Minute,
 }
 
 // round sends one fetch and handles the response.

@@ -28,6 +28,8 @@ type SnapshotPace struct {
 	Age time.Duration
 	// Trim is the interval between the log's retention checks.
 	Trim time.Duration
+	// Report, if set, gets the error of each failed snapshot, and nil once no snapshot is due.
+	Report func(error)
 }
 
 // behind returns the size of the batches that no snapshot covers.
@@ -77,14 +79,20 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 			r.trim()
 			continue
 		}
-		if !ready || !pace.due(r.behind(), newest.Size, time.Since(newest.Modified)) {
+		isDue := pace.due(r.behind(), newest.Size, time.Since(newest.Modified))
+		if !isDue {
+			pace.report(nil)
+		}
+		if !ready || !isDue {
 			age.Reset(pace.wait(newest.Modified))
 			continue
 		}
 		// This comes first, because a start uses only a resume point that a snapshot covers.
 		resumedAt = r.maybeTakeResumePoint(resumedAt)
 		behind, covered := r.behind(), r.covered.Load()
-		if err := pace.Take(ctx); err != nil {
+		err := pace.Take(ctx)
+		pace.report(err)
+		if err != nil {
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -118,6 +126,12 @@ func (r *Replayer) maybeTakeResumePoint(previous int64) int64 {
 		return previous
 	}
 	return end
+}
+
+func (p SnapshotPace) report(err error) {
+	if p.Report != nil {
+		p.Report(err)
+	}
 }
 
 // due reports whether a snapshot is due, given the uncovered bytes and the size and age of the newest one.

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/metadata/snapshot"
 	"github.com/klamm/klamm/raftlog"
 )
@@ -126,9 +127,13 @@ func TestSnapshotsByAge(t *testing.T) {
 func TestSnapshotIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &paced{world: newWorld(t), began: time.Now(), fail: ErrBehind}
-		p.run(t, SnapshotPace{Bytes: 1, Age: time.Hour})
+		var tasks failure.Board
+		p.run(t, SnapshotPace{Bytes: 1, Age: time.Hour, Report: func(err error) { tasks.Report(failure.Task{}, err) }})
 		p.record(t)
 		time.Sleep(2 * time.Second)
+		if len(tasks.Stalls()) != 1 {
+			t.Error("the failure has not been reported")
+		}
 		p.mu.Lock()
 		p.fail = nil
 		p.mu.Unlock()
@@ -136,6 +141,9 @@ func TestSnapshotIsTriedAgain(t *testing.T) {
 		p.want(t)
 		time.Sleep(time.Minute)
 		p.want(t, snapshotRetry)
+		if len(tasks.Stalls()) != 0 {
+			t.Error("the success has not been reported")
+		}
 	})
 }
 

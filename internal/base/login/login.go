@@ -35,8 +35,8 @@ type Checked interface {
 
 // Refreshed is a Mechanism that must refresh what it has cached.
 type Refreshed interface {
-	// Run returns when ctx ends.
-	Run(ctx context.Context)
+	// Run returns when ctx ends. It passes the result of each refresh to report.
+	Run(ctx context.Context, report func(error))
 }
 
 // Doomed is an Exchange that tells the client of its failure in an ordinary reply, as

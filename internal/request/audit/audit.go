@@ -19,6 +19,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/klamm/klamm/auth"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
@@ -40,6 +41,8 @@ type Config struct {
 	Node     protocol.NodeID
 	// Image returns the newest image. Watch needs it for the topics that a request names by ID.
 	Image func() *metadata.Image
+	// Tasks, if set, gets the failures to write an event.
+	Tasks *failure.Board
 }
 
 // Log is an open audit log. It is safe for concurrent use.

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/rs/zerolog"
+
+	"github.com/klamm/klamm/internal/base/failure"
 )
 
 // file appends whole lines to Config.Path, and rotates it to Path.1, Path.2 and so on.
@@ -29,11 +31,18 @@ func (w *file) open() (err error) {
 	return nil
 }
 
+var writeTask = failure.Task{
+	Work: "write its audit log, so events are lost",
+	Step: "check the space and the permissions of the directory of klamm.audit.log",
+}
+
 // Write never fails: a full disk must not stop the node, so it is logged and counted instead.
 func (w *file) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err := w.writeLocked(line); err != nil {
+	err := w.writeLocked(line)
+	w.cfg.Tasks.Report(writeTask, err)
+	if err != nil {
 		w.failures.Add(1)
 		w.log.Error().Err(err).Msg("cannot write to the audit log; the event is lost")
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/netip"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/failure"
 )
 
 const (
@@ -36,10 +38,18 @@ func (q *Quotas) AdmitConnection(address netip.Addr) (wait time.Duration, ok boo
 	return q.buckets[Connection].charge(g, 1, withinLimit)
 }
 
+var resolveTask = failure.Task{
+	Work:     "resolve the host of a connection_creation_rate quota, so the quota does not apply",
+	Step:     "check the name server, or delete the quota",
+	Patience: time.Minute,
+}
+
 // resolveHosts gives each address the lowest quota of the hosts that have it.
 func (q *Quotas) resolveHosts(ctx context.Context) {
 	resolved := make(map[string]float64)
 	defer q.resolved.Store(&resolved)
+	var failed error
+	defer func() { q.cfg.Tasks.Report(resolveTask, failed) }()
 	r := q.rules.Load()
 	if r == nil {
 		return
@@ -49,6 +59,7 @@ func (q *Quotas) resolveHosts(ctx context.Context) {
 		addresses, err := q.cfg.Lookup(lookup, "ip", host)
 		cancel()
 		if err != nil && ctx.Err() == nil {
+			failed = err
 			q.log.Warn().Err(err).Str("host", host).Msg("cannot resolve the host of a connection_creation_rate quota; it does not apply")
 		}
 		for _, address := range addresses {

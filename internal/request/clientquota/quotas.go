@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/quota"
@@ -42,6 +43,8 @@ type Config struct {
 	Mutations Window
 	// Lookup resolves the host name of an IP quota. The default asks the system.
 	Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	// Tasks, if set, gets the failures of lookups.
+	Tasks *failure.Board
 }
 
 // Quotas enforces the client quotas on one node. It is safe for concurrent use.

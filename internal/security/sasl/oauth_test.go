@@ -7,12 +7,17 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -20,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	franz "github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/login"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 	"github.com/klamm/klamm/internal/security/sasl/oauth/oauthtest"
@@ -229,4 +235,33 @@ func TestUnsecuredTokensAreTheDefaultWithAWarning(t *testing.T) {
 	}
 	_, err := NewClient(ClientConfig{Mechanism: oauthName, Get: lookup(oauthOptions(`clientId=a clientSecret=S3cret`))})
 	expectError(t, err, loginHandlerKey)
+}
+
+func TestKeysThatCannotBeRefreshedAreReported(t *testing.T) {
+	p, file := oauthtest.New(t, time.Hour), filepath.Join(t.TempDir(), "keys.json")
+	p.Start()
+	resp, err := http.Get(p.URL + "/keys")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	keys, _ := io.ReadAll(resp.Body)
+	synctest.Test(t, func(t *testing.T) {
+		cfg := serverConfig(signedSettings("file://" + file)...)
+		cfg.Tasks = new(failure.Board)
+		writeKeys := func(content []byte) {
+			if err := os.WriteFile(file, content, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		writeKeys(keys)
+		serve(t, cfg)
+		for stalls, content := range slices.Backward([][]byte{keys, []byte("{")}) {
+			writeKeys(content)
+			time.Sleep(2 * time.Minute)
+			if got := cfg.Tasks.Stalls(); len(got) != stalls {
+				t.Errorf("the stalled tasks are %v, want %d", got, stalls)
+			}
+		}
+	})
 }

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/auth/scram"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/finding"
 	"github.com/klamm/klamm/internal/base/login"
 	"github.com/klamm/klamm/internal/security/sasl/kerberos"
@@ -41,11 +43,15 @@ type ServerConfig struct {
 	TokenSecret string
 	// ClusterID makes all nodes give an unknown SCRAM user the same decoy salt.
 	ClusterID string
-	Log       zerolog.Logger
+	// Tasks, if set, gets the failures of Run.
+	Tasks *failure.Board
+	Log   zerolog.Logger
 }
 
 // Server holds the mechanisms of one listener.
 type Server struct {
+	listener   string
+	tasks      *failure.Board
 	mechanisms []login.Mechanism
 }
 
@@ -57,7 +63,7 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	if !ok {
 		enabled = gssapiName
 	}
-	s := &Server{}
+	s := &Server{listener: cfg.Listener, tasks: cfg.Tasks}
 	for name := range strings.SplitSeq(enabled, ",") {
 		name = strings.TrimSpace(name)
 		if name == "" || slices.ContainsFunc(s.mechanisms, func(m login.Mechanism) bool { return m.Name() == name }) {
@@ -121,11 +127,23 @@ func (s *Server) Findings(ctx context.Context) (all []finding.Finding) {
 func (s *Server) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	for _, mechanism := range s.mechanisms {
-		if task, ok := mechanism.(login.Refreshed); ok {
-			tasks.Go(func() { task.Run(ctx) })
+		if refreshed, ok := mechanism.(login.Refreshed); ok {
+			task := s.refreshTask(mechanism.Name())
+			tasks.Go(func() {
+				defer s.tasks.Report(task, nil)
+				refreshed.Run(ctx, func(err error) { s.tasks.Report(task, err) })
+			})
 		}
 	}
 	<-ctx.Done()
 	tasks.Wait()
 	return nil
+}
+
+func (s *Server) refreshTask(mechanism string) failure.Task {
+	return failure.Task{
+		Work:     fmt.Sprintf("refresh the keys of %s on listener %s, so it refuses what newer keys have signed", mechanism, s.listener),
+		Step:     "check the provider, and the way to it",
+		Patience: time.Minute,
+	}
 }

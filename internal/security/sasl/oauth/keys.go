@@ -65,11 +65,13 @@ func newKeySet(c Config) (*keySet, error) {
 	return s, nil
 }
 
-func (s *keySet) run(ctx context.Context) {
+func (s *keySet) run(ctx context.Context, report func(error)) {
 	backoff := wait.NewBackoff(s.backoff, s.maxBackoff)
 	for {
 		delay := s.refresh
-		switch err := s.fetch(ctx); {
+		err := s.fetch(ctx)
+		report(err)
+		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:

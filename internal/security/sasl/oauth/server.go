@@ -54,9 +54,9 @@ var (
 )
 
 // Run keeps the signing keys current until ctx ends.
-func (s *Server) Run(ctx context.Context) {
+func (s *Server) Run(ctx context.Context, report func(error)) {
 	if s.keys != nil {
-		s.keys.run(ctx)
+		s.keys.run(ctx, report)
 	}
 }
 
