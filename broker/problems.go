@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/internal/wire/problem"
@@ -33,14 +35,17 @@ func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.
 		if len(question.Controllers) > 0 && cfg.ControllerProblems != nil {
 			return problem.Report{Broker: int32(b.cfg.NodeID), Problems: cfg.ControllerProblems(ctx, question.Controllers)}, nil
 		}
-		return b.problemReport(cfg, question, calls.SubjectFilter(req)), nil
+		problems := slices.DeleteFunc(cfg.Problems(), func(p problem.Problem) bool {
+			return p.TransactionalID != "" && !req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId, p.TransactionalID)
+		})
+		return b.problemReport(cfg, question, problems, calls.SubjectFilter(req)), nil
 	}
 	return calls.Extend(describeCluster, calls.HandleLater(problem.Call, serve))
 }
 
-func (b *Broker) problemReport(cfg APIConfig, question problem.Question, mayDescribe func(topic, group string) bool) problem.Report {
+func (b *Broker) problemReport(cfg APIConfig, question problem.Question, problems []problem.Problem, mayDescribe func(topic, group string) bool) problem.Report {
 	id := int32(b.cfg.NodeID)
-	report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), mayDescribe), Delays: b.Delays()}
+	report := problem.Report{Broker: id, Problems: problem.Summarize(id, problems, mayDescribe), Delays: b.Delays()}
 	if question.Voters && cfg.Voters != nil {
 		report.Voters = protocol.Int32s(cfg.Voters())
 	}

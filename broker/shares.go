@@ -11,6 +11,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/share"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
@@ -27,6 +28,8 @@ type SharesConfig struct {
 	SessionPartitions int
 	// PartitionBytes limits the share partitions that the broker leads. Default: no limit.
 	PartitionBytes int64
+	// Tasks, if set, gets the failures of background work.
+	Tasks *failure.Board
 	// Replicas is first called after Config.Load.
 	Replicas func() *replica.Manager
 	// Topics creates __share_group_state and dead-letter topics. It must not run yet.
@@ -60,7 +63,7 @@ func (b *Broker) NewShares(cfg SharesConfig) *Shares {
 	return &Shares{b, share.New(share.Config{
 		Share: cfg.Share, Node: b.cfg.NodeID, Static: cfg.Static, MemoryBytes: cfg.MemoryBytes, SessionPartitions: cfg.SessionPartitions,
 		PartitionBytes: cmp.Or(cfg.PartitionBytes, math.MaxInt64),
-		Replicas:       cfg.Replicas, Dial: cfg.Dial, CreateTopic: cfg.Topics.CreateNow,
+		Replicas:       cfg.Replicas, Dial: cfg.Dial, Tasks: cfg.Tasks, CreateTopic: cfg.Topics.CreateNow,
 		CreateStateTopic: func() {
 			cfg.Topics.Add([]string{protocol.ShareGroupStateTopic}, controllerclient.Origin{Self: true})
 		},
@@ -84,3 +87,6 @@ func (s *Shares) Handlers(groups *brokerapi.Groups, maxBytes int, quota brokerap
 
 // Memory returns how much of their limits the share coordinator and the share partitions use.
 func (s *Shares) Memory() (state, partitions problem.Usage) { return s.service.Memory() }
+
+// SessionUsage returns how much the share sessions use of the limits on their number and on their partitions.
+func (s *Shares) SessionUsage() (sessions, partitions problem.Usage) { return s.service.SessionUsage() }

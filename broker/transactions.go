@@ -10,6 +10,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/txn"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -21,6 +22,8 @@ type TransactionsConfig struct {
 	OffsetsPartitions int32
 	// MemoryBytes limits the state of the transaction coordinator.
 	MemoryBytes int64
+	// Tasks, if set, gets the failures of background work.
+	Tasks *failure.Board
 	// Replicas is first called after Config.Load.
 	Replicas func() *replica.Manager
 	// Groups is the coordinator of __consumer_offsets.
@@ -58,7 +61,7 @@ func (b *Broker) NewTransactions(cfg TransactionsConfig) *Transactions {
 	})
 	service := txn.New(txn.Config{
 		Transactions: cfg.Transactions, Node: b.cfg.NodeID, OffsetsPartitions: cfg.OffsetsPartitions, MemoryBytes: cfg.MemoryBytes,
-		Replicas: cfg.Replicas, Groups: cfg.Groups, ProducerIDs: b.producerIDs, Dial: cfg.Dial, CatchUp: b.CatchUp,
+		Replicas: cfg.Replicas, Groups: cfg.Groups, ProducerIDs: b.producerIDs, Dial: cfg.Dial, CatchUp: b.CatchUp, Tasks: cfg.Tasks,
 	}, b.baseLog)
 	return &Transactions{service}
 }

@@ -42,6 +42,10 @@ func (s *shard) handle(ctx context.Context, queue []queued) {
 			s.endRound(round)
 			continue
 		}
+		if _, ok := q.event.(takeCensus); ok {
+			s.takeCensus()
+			continue
+		}
 		if p, ok := q.event.(*Pause); ok {
 			flush()
 			s.prove(ctx) // earlier calls should not wait for the end of the pause

@@ -10,8 +10,8 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
-	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -55,6 +55,8 @@ type Config struct {
 	Codec batch.Codec
 	// Loaded, if set, is called with the duration of each load.
 	Loaded func(took time.Duration)
+	// Tasks, if set, gets the failures to load a partition.
+	Tasks *failure.Board
 	// Memory, if set, is the limit that the machines share. MakeRoom, if also set, removes their
 	// dead state when that limit is near.
 	Memory   *statelimit.Memory
@@ -106,8 +108,8 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	defer loops.Wait()
 	defer c.stop()
 	loops.Go(func() { c.clock.Run(ctx) })
-	if c.cfg.MakeRoom != nil {
-		loops.Go(func() { c.cfg.Memory.Reclaim(ctx, func(ctx context.Context) { c.cfg.MakeRoom(ctx, c) }) })
+	if c.cfg.Memory != nil {
+		loops.Go(func() { c.runReclaim(ctx) })
 	}
 	for wait.Receive(ctx, c.wake) {
 		c.mu.Lock()
@@ -119,14 +121,6 @@ func (c *Coordinator) Run(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// Memory returns how much of Config.Memory is used.
-func (c *Coordinator) Memory() problem.Usage {
-	if c.cfg.Memory == nil {
-		return problem.Usage{}
-	}
-	return c.cfg.Memory.Usage()
 }
 
 // stop ends all shards, also those that never ran.

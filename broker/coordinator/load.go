@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -22,6 +23,14 @@ const (
 	maxLoadBackoff = 30 * time.Second
 )
 
+func loadTask(tp protocol.TopicPartition) failure.Task {
+	return failure.Task{
+		Work:     fmt.Sprintf("load %s, so the clients of that coordinator wait", tp),
+		Step:     "move the leadership to another replica, or repair the log (docs/operate/runbook.md#damaged-records)",
+		Patience: 10 * time.Second,
+	}
+}
+
 // takeOver loads the partition, retrying until that succeeds, and activates the
 // shard. It returns false if ctx ends first.
 func (s *shard) takeOver(ctx context.Context) bool {
@@ -29,6 +38,8 @@ func (s *shard) takeOver(ctx context.Context) bool {
 	loading, loaded := context.WithCancel(ctx)
 	defer loaded()
 	s.tasks.Go(func() { s.confirmWhileLoading(loading) })
+	task := loadTask(protocol.TopicPartition{Topic: s.cfg.Topic, Partition: s.partition})
+	defer s.cfg.Tasks.Report(task, nil)
 	for backoff := wait.NewBackoff(minLoadBackoff, maxLoadBackoff); ; {
 		records, err := s.load(ctx)
 		if err == nil {
@@ -36,6 +47,7 @@ func (s *shard) takeOver(ctx context.Context) bool {
 			return true
 		}
 		s.releaseMachine()
+		s.cfg.Tasks.Report(task, err)
 		if !backoff.Sleep(ctx) {
 			return false // a leader change also fails a load, and is not an error
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
 )
@@ -88,7 +89,8 @@ func TestCorruptBatchFailsTheLoad(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, Config{})
+				var tasks failure.Board
+				w := newWorld(t, Config{Tasks: &tasks})
 				defer w.end()
 				w.topic(1)
 				synctest.Wait()
@@ -103,6 +105,14 @@ func TestCorruptBatchFailsTheLoad(t *testing.T) {
 				w.lead(1)
 				time.Sleep(time.Hour)
 				w.expect(get{"a"}, "COORDINATOR_LOAD_IN_PROGRESS")
+				if stalls := tasks.Stalls(); len(stalls) != 1 {
+					t.Errorf("the stalled tasks are %v", stalls)
+				}
+				w.lead(2)
+				synctest.Wait()
+				if stalls := tasks.Stalls(); len(stalls) != 0 {
+					t.Errorf("after the leadership has moved, the stalled tasks are %v", stalls)
+				}
 			})
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/broker/internal/proof"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
@@ -33,6 +34,8 @@ type shard struct {
 	waiters   waiterPool   // for its calls
 	// registration is the partition in the newest image. Its replicas can change within an epoch.
 	registration atomic.Pointer[metadata.Partition]
+	// census is nil until the coordinator has reached its memory limit.
+	census atomic.Pointer[statelimit.Census]
 
 	// mu guards the queue. It is a leaf.
 	mu     sync.Mutex

@@ -60,10 +60,11 @@ func (s *services) newGroups() *coordinator.Coordinator {
 	return coordinator.New(coordinator.Config{
 		Topic: protocol.OffsetsTopic,
 		Node:  s.Config.Node.ID,
+		Tasks: &s.Tasks,
 		NewMachine: func(partition int32) coordinator.Machine {
 			groups := group.NewMachine(machine, log.With().Int32("partition", partition).Logger())
 			groups.SetExpiryClock(s.ageClock.Now)
-			groups.WatchPlacement(partition, s.stateTopics.newMisplacedCount())
+			s.stateTopics.watchPlacement(groups, partition)
 			if wrap := s.Simulation.Groups; wrap != nil {
 				return wrap(groups)
 			}

@@ -3,13 +3,16 @@ package role
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
@@ -47,18 +50,18 @@ var coordinatorTopics = []internalTopic{
 type internalTopics struct {
 	*services
 	wake chan struct{} // size 1: a token means that a topic has been refused
-	// misplacedGroups is the sum of what the group coordinator's machines have last reported.
-	misplacedGroups atomic.Int64
 
 	mu sync.Mutex
 	// refused has the last refusal of each topic that does not exist.
 	refused map[string]error
 	brokers int       // that can get replicas
 	grown   time.Time // when brokers last rose
+	// misplacedGroups has what the machines of the group coordinator have last reported.
+	misplacedGroups map[*group.Machine][]string
 }
 
 func (s *services) newInternalTopics() *internalTopics {
-	return &internalTopics{services: s, wake: make(chan struct{}, 1), refused: make(map[string]error)}
+	return &internalTopics{services: s, wake: make(chan struct{}, 1), refused: make(map[string]error), misplacedGroups: make(map[*group.Machine][]string)}
 }
 
 // Forward implements brokerapi.Forwarder.
@@ -210,13 +213,17 @@ func (t *internalTopics) problems() (all []problem.Problem) {
 	return all
 }
 
-// newMisplacedCount returns the function to which one machine of the group coordinator reports.
-func (t *internalTopics) newMisplacedCount() func(groups int) {
-	last := 0
-	return func(groups int) {
-		t.misplacedGroups.Add(int64(groups - last))
-		last = groups
-	}
+// watchPlacement makes a machine of the group coordinator report its misplaced groups.
+func (t *internalTopics) watchPlacement(machine *group.Machine, partition int32) {
+	machine.WatchPlacement(partition, func(misplaced []string) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if len(misplaced) == 0 {
+			delete(t.misplacedGroups, machine)
+		} else {
+			t.misplacedGroups[machine] = misplaced
+		}
+	})
 }
 
 // changeProblems lists the internal topics with a change that a controller now refuses. Kafka and earlier releases
@@ -227,16 +234,25 @@ func (t *internalTopics) changeProblems() (all []problem.Problem) {
 		if _, exists := img.Topic(topic.name); !exists {
 			continue
 		}
-		for _, required := range policy.MissingConfigs(topic.name, config.ResolveTopic(t.configs.topicLayers(img, topic.name))) {
+		var required []string
+		for _, r := range policy.MissingConfigs(topic.name, config.ResolveTopic(t.configs.topicLayers(img, topic.name))) {
+			required = append(required, r.Key+"="+r.Value)
+		}
+		if len(required) > 0 {
 			all = append(all, problem.New(problem.ConfigIgnored,
-				"the %s of %s would lose the state of %s, so klamm's brokers apply %[1]s=%[4]s instead, which Kafka and earlier releases do not; run klamm config set topics/%[2]s %[1]s=%[4]s",
-				required.Key, topic.name, topic.users, required.Value))
+				"the configs of %s endanger the state of %s, so klamm's brokers override them, which Kafka and earlier releases do not; run klamm config set topics/%[1]s %[3]s",
+				topic.name, topic.users, strings.Join(required, " ")))
 		}
 	}
-	if groups := t.misplacedGroups.Load(); groups > 0 {
+	t.mu.Lock()
+	groups := slices.Concat(slices.Collect(maps.Values(t.misplacedGroups))...)
+	t.mu.Unlock()
+	slices.Sort(groups)
+	for _, name := range groups {
 		all = append(all, problem.New(problem.InternalTopicGrown,
-			"broker %d has the offsets of %d group(s) that their clients cannot find, because partitions were added to %s; check where the groups are, and correct that with klamm group reset-offsets",
-			t.Config.Node.ID, groups, protocol.OffsetsTopic))
+			"the clients of group %.200q cannot find its earlier offsets, because partitions were added to %s; "+
+				"check where the group reads, and correct that with klamm group reset-offsets and its flag --topic",
+			name, protocol.OffsetsTopic).OfGroup(name))
 	}
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata"
@@ -62,12 +63,21 @@ func (b *listenerSet) wanted() ([]config.Listener, error) {
 	return b.configs.brokerListeners(b.Metadata.Replayer.Image())
 }
 
+var listenersTask = failure.Task{
+	Work: "apply the dynamic config listeners",
+	Step: "free the address, or correct the config",
+	// The configs that a listener needs may arrive just after it.
+	Patience: 10 * time.Second,
+}
+
 func (b *listenerSet) run(ctx context.Context) error {
 	b.Metadata.Replayer.Subscribe(b)
 	for {
 		var retry <-chan time.Time
 		problem := ""
-		if err := b.update(ctx); err != nil && ctx.Err() == nil {
+		err := b.update(ctx)
+		b.Tasks.Report(listenersTask, err)
+		if err != nil && ctx.Err() == nil {
 			retry = time.After(listenerRetryInterval)
 			if problem = err.Error(); problem != b.problem {
 				b.Log.Error().Err(err).Msg("cannot apply the dynamic config listeners; retrying")

@@ -1,10 +1,8 @@
 package role
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -24,7 +22,7 @@ import (
 // problems lists what is wrong with this broker, for admin clients and the metrics.
 func (s *services) problems() []problem.Problem {
 	all := slices.Concat(s.lossProblems(), s.metadataProblems(), s.voteProblems(), s.retentionProblems(), s.diskProblems(), s.NodeProblems(), s.limitProblems(),
-		s.overloadProblems(), s.evictionProblems(), s.stateTopics.problems(), s.stateTopics.changeProblems(), s.backupState().problems(),
+		s.connectionProblems(), s.overloadProblems(), s.evictionProblems(), s.stateTopics.problems(), s.stateTopics.changeProblems(), s.backupState().problems(),
 		s.configProblems(), s.transactions.Service().Problems())
 	if hang := s.broker.DiskHang(); hang > 0 {
 		// The other checks need locks that the hanging write may hold.
@@ -32,7 +30,7 @@ func (s *services) problems() []problem.Problem {
 			s.Config.Node.ID, hang.Round(time.Second)))
 	}
 	return slices.Concat(all, s.offlineReplicaProblems(), s.damageProblems(), s.tierState().problems(), s.lostStoreProblems(), s.restoreProblems(), s.mirrorProblems(),
-		s.balancer.Problems(), s.strays.problems(), s.stalledTaskProblems(), s.producerLimitProblems())
+		s.balancer.Problems(), s.strays.problems(), s.stalledTaskProblems(), s.topicLimitProblems())
 }
 
 func (s *services) metadataProblems() []problem.Problem {
@@ -53,53 +51,6 @@ func (s *services) voteProblems() []problem.Problem {
 		return nil
 	}
 	return []problem.Problem{problem.WithoutVote(int32(id), len(quorum.Voters))}
-}
-
-// limitProblems lists the limits that are filled by state which the broker must not evict.
-func (s *services) limitProblems() (all []problem.Problem) {
-	shareState, sharePartitions := s.shares.Memory()
-	producers := problem.Usage{Used: int64(s.store.ProducerStates()), Limit: int64(s.Budget.ProducerStates)}
-	producers.Reached = producers.Used >= producers.Limit
-	for _, limit := range []struct {
-		problem.Usage
-		what, unit, remedy string
-	}{
-		{s.groups.Memory(), "groups and their offsets", "bytes", "delete unused groups, lower offsets.retention.minutes"},
-		{s.transactions.Memory(), "transactions", "bytes", "end open transactions"},
-		{shareState, "the state of share groups", "bytes", "delete unused share groups"},
-		{sharePartitions, "share partitions", "bytes", "spread the leaders over more brokers"},
-		{producers, "producer states", "states", "reuse producers"},
-	} {
-		if limit.Reached {
-			all = append(all, problem.New(problem.LimitReached,
-				"broker %d refuses clients at its limit for %s, with %d of %d %s in use; %s, or give the broker more memory (docs/operate/runbook.md#a-limit-is-reached)",
-				s.Config.Node.ID, limit.what, limit.Used, limit.Limit, limit.unit, limit.remedy))
-		}
-	}
-	return all
-}
-
-// producerLimitProblems names the topics with the most producer states, while those fill their limit. Each topic has a
-// problem of its own, which only a principal that may describe the topic gets.
-func (s *services) producerLimitProblems() (all []problem.Problem) {
-	total := s.store.ProducerStates()
-	if total < s.Budget.ProducerStates {
-		return nil
-	}
-	states := make(map[string]int)
-	for tp, log := range s.store.Logs() {
-		states[tp.Topic] += log.ProducerStates()
-	}
-	topics := slices.SortedFunc(maps.Keys(states), func(a, b string) int { return cmp.Or(states[b]-states[a], cmp.Compare(a, b)) })
-	for i, topic := range topics {
-		if i > 0 && states[topic] < total/5 {
-			break
-		}
-		all = append(all, problem.New(problem.LimitReached,
-			"topic %s has %d of the %d producer states of broker %d; look for an application that creates a producer for each request to it",
-			topic, states[topic], total, s.Config.Node.ID).OfTopic(topic))
-	}
-	return all
 }
 
 // overloadedAfter is longer than an ordinary burst of requests or logins.

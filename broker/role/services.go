@@ -76,7 +76,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 		Tier:    s.newTier(),
 		ISR:     replica.ISRConfig{Controller: r.requests, Epoch: r.broker.Epoch, IsEvicted: r.broker.IsEvicted, MaxLag: cfg.Replicas.LagTime},
 		Healing: replica.HealingConfig{Logs: store, Request: r.peerDialer("repair", client.Config{MaxFrame: math.MaxInt32}).Request},
-		Moves:   replica.MoveConfig{Directories: store, Threads: cfg.Replicas.MoveThreads, Rate: s.throttles.moves},
+		Moves:   replica.MoveConfig{Directories: store, Threads: cfg.Replicas.MoveThreads, Rate: s.throttles.moves, Tasks: &s.Tasks},
 	}, r.Log)
 	r.broker.ReportLogs(s.replicas)
 	s.cleaner = storage.NewCleaner(store, r.cleanerConfig(dynamic.Cleaner), s.cleanerLimit)
@@ -89,7 +89,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	s.groups = s.newGroups()
 	s.transactions = r.broker.NewTransactions(broker.TransactionsConfig{
 		Transactions: cfg.Transactions, OffsetsPartitions: cfg.Groups.OffsetsPartitions, MemoryBytes: r.Budget.TransactionBytes,
-		Replicas: replicas, Groups: s.groups, InternalTopics: s.autoCreate, Dial: r.peerDialer("transactions", client.Config{}),
+		Replicas: replicas, Groups: s.groups, InternalTopics: s.autoCreate, Dial: r.peerDialer("transactions", client.Config{}), Tasks: &s.Tasks,
 	})
 	s.newBackup(dynamic.Backup)
 	s.mirrors = s.newMirrors()
@@ -98,7 +98,7 @@ func (r *role) load(ctx context.Context, img *metadata.Image) error {
 	s.shares = r.broker.NewShares(broker.SharesConfig{
 		Share: cfg.Share, Static: r.Static,
 		MemoryBytes: r.Budget.ShareBytes, SessionPartitions: r.Budget.SessionPartitions, PartitionBytes: r.Budget.SharePartitionBytes,
-		Replicas: replicas, Topics: s.autoCreate, Dial: r.peerDialer("share", client.Config{}),
+		Replicas: replicas, Topics: s.autoCreate, Dial: r.peerDialer("share", client.Config{}), Tasks: &s.Tasks,
 	})
 	s.lag = r.broker.NewLagMonitor(broker.LagConfig{
 		Interval: cfg.Telemetry.LagInterval, MaxSeries: cfg.Telemetry.MaxLagSeries,

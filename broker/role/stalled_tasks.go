@@ -14,11 +14,15 @@ import (
 // stalledTaskProblems lists the background work that makes no progress, and that no other kind of problem covers.
 func (s *services) stalledTaskProblems() []problem.Problem {
 	id, cleaner := s.Config.Node.ID, s.cleaner.Stats()
+	expiring := s.store.FutureTimestamps()
+	if s.tier != nil {
+		expiring = append(expiring, s.tier.FutureTimestamps()...)
+	}
 	return slices.Concat(
 		uncleanableProblems(id, cleaner.Uncleanable),
 		s.disabledCleanerProblems(),
 		heldRemovalProblems(id, s.replicas.RemovalHolds()),
-		futureTimestampProblems(id, s.store.FutureTimestamps(), cleaner.FutureTimestamps),
+		futureTimestampProblems(id, expiring, cleaner.FutureTimestamps),
 	)
 }
 

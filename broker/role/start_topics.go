@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/node/starttopics"
 	"github.com/klamm/klamm/metadata"
@@ -39,8 +40,20 @@ func (t *startTopics) dropExisting() {
 	img := t.broker.Image()
 	t.pending = slices.DeleteFunc(t.pending, func(topic starttopics.Topic) bool {
 		_, exists := img.Topic(topic.Name)
+		if exists {
+			t.Tasks.Report(startTopicTask(topic.Name), nil)
+		}
 		return exists
 	})
+}
+
+func startTopicTask(topic string) failure.Task {
+	return failure.Task{
+		Work:     "create its start topic " + topic,
+		Step:     "remove the cause, or correct --create-topic, KAFKA_CREATE_TOPICS or klamm.create.topics and restart the node",
+		Topic:    topic,
+		Patience: time.Minute,
+	}
 }
 
 // awaitBrokers keeps the first broker of a starting cluster from getting all partitions.
@@ -72,6 +85,7 @@ func (t *startTopics) create(ctx context.Context) {
 	defer cancel()
 	for _, topic := range t.pending {
 		err := t.createTopic(limited, topic)
+		t.Tasks.Report(startTopicTask(topic.Name), err)
 		if err != nil && ctx.Err() == nil && err.Error() != t.logged[topic.Name] {
 			t.logged[topic.Name] = err.Error()
 			t.Log.Warn().Err(err).Str("topic", topic.Name).

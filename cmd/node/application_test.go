@@ -25,6 +25,8 @@ type application struct {
 	topicConfigs []kmsg.CreateTopicsRequestTopicConfig
 	// patience limits each step, with its retries.
 	patience time.Duration
+	// sendsOnce turns the retries off.
+	sendsOnce bool
 
 	topicID                                protocol.UUID
 	end                                    int64 // of the acknowledged records
@@ -237,7 +239,7 @@ func (a *application) call(req kmsg.Request) (kmsg.Response, error) {
 		var code *kerr.Error
 		if err == nil {
 			return resp, nil
-		} else if (errors.As(err, &code) && !code.Retriable) || time.Now().After(deadline) {
+		} else if (errors.As(err, &code) && !code.Retriable) || a.sendsOnce || time.Now().After(deadline) {
 			return resp, fmt.Errorf("%s: %w", info.Name, err)
 		}
 	}

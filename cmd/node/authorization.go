@@ -24,7 +24,7 @@ func (n *node) openAuthorization() error {
 	if cfg.AuditLog != "" {
 		log, err := audit.Open(audit.Config{
 			Path: cfg.AuditLog, MaxBytes: cfg.AuditLogBytes, Files: cfg.AuditLogFiles,
-			Node: n.Config.Node.ID, Image: n.Metadata.Replayer.Image,
+			Node: n.Config.Node.ID, Image: n.Metadata.Replayer.Image, Tasks: &n.Tasks,
 		}, n.RequestLog)
 		if err != nil {
 			return err

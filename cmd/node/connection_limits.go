@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -28,6 +29,7 @@ type connectionLimits struct {
 	lookup    func(ctx context.Context, host string) ([]net.IPAddr, error)
 	apply     func(server.ConnectionLimits)
 	log       zerolog.Logger
+	tasks     *failure.Board
 	changed   chan struct{} // size 1: the overrides have changed
 
 	mu        sync.Mutex // held during apply
@@ -37,7 +39,7 @@ type connectionLimits struct {
 
 func (n *node) newConnectionLimits() *connectionLimits {
 	return &connectionLimits{
-		protected: n.Config.Listeners.InterBroker, lookup: net.DefaultResolver.LookupIPAddr, log: n.RequestLog,
+		protected: n.Config.Listeners.InterBroker, lookup: net.DefaultResolver.LookupIPAddr, log: n.RequestLog, tasks: &n.Tasks,
 		changed: make(chan struct{}, 1), addresses: make(map[string][]net.IPAddr),
 		apply: func(limits server.ConnectionLimits) {
 			for _, connections := range n.connections {
@@ -95,27 +97,34 @@ func (l *connectionLimits) run(ctx context.Context) error {
 			return nil
 		}
 		retry = nil
-		if !l.resolve(ctx, level) {
+		err := l.resolve(ctx, level)
+		l.tasks.Report(resolveTask, err)
+		if err != nil {
 			retry = time.After(lookupRetry)
 		}
 	}
 }
 
-// resolve looks up all hosts, and reports whether it could. Failures are logged at level.
-func (l *connectionLimits) resolve(ctx context.Context, level zerolog.Level) (complete bool) {
+var resolveTask = failure.Task{
+	Work:     "resolve a host of max.connections.per.ip.overrides",
+	Step:     "check the name server, or remove the host from the key",
+	Patience: time.Minute,
+}
+
+// resolve looks up all hosts, and returns one of the errors. Failures are logged at level.
+func (l *connectionLimits) resolve(ctx context.Context, level zerolog.Level) (failed error) {
 	l.mu.Lock()
 	hosts := l.cfg.PerIPOverrides
 	l.mu.Unlock()
-	complete = true
 	for host := range hosts {
 		attempt, cancel := context.WithTimeout(ctx, lookupTimeout)
 		addresses, err := l.lookup(attempt, host)
 		cancel()
 		if ctx.Err() != nil {
-			return false
+			return ctx.Err()
 		}
 		if err != nil {
-			complete = false
+			failed = err
 			l.log.WithLevel(level).Err(err).Str("host", host).
 				Msg("cannot resolve a host in max.connections.per.ip.overrides; its limit applies only to addresses that were found before")
 			continue
@@ -125,5 +134,5 @@ func (l *connectionLimits) resolve(ctx context.Context, level zerolog.Level) (co
 		l.applyLocked()
 		l.mu.Unlock()
 	}
-	return complete
+	return failed
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/ownfeature"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
@@ -45,6 +47,11 @@ func (g downgradeGuard) run(ctx context.Context) error {
 	return nil
 }
 
+var downgradeGuardTask = failure.Task{
+	Work: "record in meta.properties whether earlier releases may start",
+	Step: host.CheckMetadataDir,
+}
+
 func (g downgradeGuard) update() (ok bool) {
 	img, version := g.n.Metadata.Replayer.Image(), storage.MetaPlain
 	switch {
@@ -57,6 +64,7 @@ func (g downgradeGuard) update() (ok bool) {
 		version = storage.MetaTiered
 	}
 	err := storage.SetMetaVersion(vfs.OS(), g.n.Config.Dirs.Metadata, version, time.Now())
+	g.n.Tasks.Report(downgradeGuardTask, err)
 	if err != nil {
 		g.n.Log.Warn().Err(err).Msg("cannot record in meta.properties whether earlier releases may start")
 	}

@@ -27,9 +27,10 @@ func (n *node) applyLimits(ctx context.Context) {
 		protocol.BrokerListener:     server.NewConnections(server.ConnectionLimits{}),
 		protocol.ControllerListener: server.NewConnections(server.ConnectionLimits{}),
 	}
+	n.ClientConnections = n.connections[protocol.BrokerListener]
 	n.limits = n.newConnectionLimits()
 	n.limits.set(n.Config.Dynamic.Connections)
-	n.limits.resolve(ctx, zerolog.DebugLevel) // before the first connection; run reports failures
+	_ = n.limits.resolve(ctx, zerolog.DebugLevel) // before the first connection; run reports failures
 	if n.Config.Telemetry.MetricsListener != "" {
 		n.latencies = map[protocol.ListenerKind]*server.Latencies{protocol.BrokerListener: {}, protocol.ControllerListener: {}}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/cmd/internal/metricsport"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/node/quorum"
 )
@@ -43,6 +44,7 @@ func (n *node) serveMetrics(ctx context.Context) (*host.Stage, error) {
 	s.Run("metrics", func(ctx context.Context) error {
 		if err := serve(ctx, ln); err != nil {
 			n.Log.Error().Err(err).Str("listener", address).Msg("the metrics listener failed")
+			n.Tasks.Report(failure.Task{Work: "serve its metrics", Step: "restart the node"}, err)
 		}
 		<-ctx.Done()
 		return nil

@@ -12,6 +12,7 @@ func (n *node) startQuotas(s *host.Stage) {
 	n.Quotas = clientquota.New(clientquota.Config{
 		Clients:   clientquota.Window(n.Config.Quotas.Clients),
 		Mutations: clientquota.Window(n.Config.Quotas.Mutations),
+		Tasks:     &n.Tasks,
 	}, n.RequestLog)
 	n.Metadata.Replayer.Subscribe(n.Quotas)
 	n.connections[protocol.BrokerListener].SetAddressQuota(n.Quotas.AdmitConnection)

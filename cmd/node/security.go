@@ -16,7 +16,7 @@ import (
 func (n *node) loadSecurity() error {
 	empty := metadata.Empty()
 	cfg := security.Config{
-		Node: n.Config, KafkaOpts: os.Getenv("KAFKA_OPTS"), ClusterID: n.ClusterID, Log: n.RequestLog,
+		Node: n.Config, KafkaOpts: os.Getenv("KAFKA_OPTS"), ClusterID: n.ClusterID, Tasks: &n.Tasks, Log: n.RequestLog,
 		Image: func() *metadata.Image {
 			if r := n.replayer.Load(); r != nil {
 				return r.Image()

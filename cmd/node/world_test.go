@@ -34,6 +34,7 @@ type world struct {
 	config             *config.Config
 	node               *node
 	onLog              func(w *world, line string)
+	adjust             func(*node) // if set, is called before each start
 	ended              chan error
 	end                func() error // stops the node, and returns its error once
 	stop               func()       // is like end, but fails the test after an error
@@ -108,6 +109,9 @@ func (w *world) run(t testing.TB, cfg *config.Config) {
 	w.config = cfg
 	ctx, cancel := context.WithCancel(context.Background())
 	w.node = newNode(cfg, Options{Log: zerolog.New(w).Level(zerolog.InfoLevel)})
+	if w.adjust != nil {
+		w.adjust(w.node)
+	}
 	go func() { w.ended <- w.node.run(ctx) }()
 	var once sync.Once
 	end := func() (err error) {

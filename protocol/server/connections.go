@@ -74,6 +74,8 @@ type Connections struct {
 	pace       pace
 	paces      map[string]*pace // by listener
 	quota      AddressQuota
+	// fullAt is when a new connection last met a limit that all addresses share.
+	fullAt time.Time
 }
 
 // AddressQuota charges a new connection to its address (KIP-612). It returns how long
@@ -217,12 +219,17 @@ func (cs *Connections) admit(c *Conn) bool {
 	ip := addressOf(c.RemoteAddr)
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if cs.byIP[ip] >= cs.limits.perIP(ip) || cs.byListener[c.Listener] >= cs.limits.listener(c.Listener).Max ||
-		(len(cs.open) >= cs.limits.Max && !cs.protectedLocked(c.Listener)) {
+	if cs.byIP[ip] >= cs.limits.perIP(ip) {
+		return false
+	}
+	isAtMax := len(cs.open) >= cs.limits.Max && !cs.protectedLocked(c.Listener)
+	if isAtMax || cs.byListener[c.Listener] >= cs.limits.listener(c.Listener).Max {
+		cs.fullAt = time.Now()
 		return false
 	}
 	if cs.capacity > 0 && len(cs.open) >= cs.capacity {
-		victim := cs.expendableLocked(ip, time.Now())
+		cs.fullAt = time.Now()
+		victim := cs.expendableLocked(ip, cs.fullAt)
 		if victim == nil {
 			return false
 		}
@@ -301,6 +308,30 @@ func (cs *Connections) ByListener() map[string]int {
 		open[listener] = cs.byListener[listener]
 	}
 	return open
+}
+
+// Crowding describes the open connections of servers that are at a limit.
+type Crowding struct {
+	Open int
+	// Address has the most connections, and OfAddress is their number.
+	Address   string
+	OfAddress int
+}
+
+// Crowding reports whether a new connection has recently met a limit that all addresses share.
+func (cs *Connections) Crowding(within time.Duration) (_ Crowding, isCrowded bool) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if time.Since(cs.fullAt) >= within {
+		return Crowding{}, false
+	}
+	c := Crowding{Open: len(cs.open)}
+	for ip, open := range cs.byIP {
+		if open > c.OfAddress {
+			c.Address, c.OfAddress = ip, open
+		}
+	}
+	return c, true
 }
 
 func (cs *Connections) of(listener string) int {

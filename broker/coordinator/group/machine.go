@@ -79,7 +79,7 @@ type Machine struct {
 	expiryClock func() time.Time
 	// WatchPlacement sets these; reportMisplaced may be nil.
 	partition       int32
-	reportMisplaced func(groups int)
+	reportMisplaced func(groups []string)
 
 	retiring bool                // begin no generation
 	retirees []coordinator.Token // wait until those begun are complete

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"iter"
 	"maps"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,7 +31,8 @@ const (
 //
 // New groups are refused once three quarters are used, and one group may use a
 // quarter. So a client that creates groups, or grows one, leaves room for the other
-// existing groups. Requests that add no state are always served, and a partition is
+// existing groups. Small existing groups may exceed the limit by an eighth, because
+// several large ones can fill it. Requests that add no state are always served, and a partition is
 // always loaded in full.
 type Memory = statelimit.Memory
 
@@ -57,7 +59,10 @@ func (m *Machine) mayGrow(name string, bytes int) bool {
 	}
 	memory, g, own := m.cfg.Memory, m.find(name), bytes
 	if g != nil {
-		own += g.size() + m.offsets.bytes(name) + m.pending.bytes[name]
+		own += m.sizeOf(name, g)
+		if memory.AdmitsModest(int64(bytes), int64(own)) {
+			return true
+		}
 	}
 	if memory.Admits(int64(bytes), g == nil) && int64(own) <= memory.Limit()/4 {
 		return true
@@ -66,6 +71,23 @@ func (m *Machine) mayGrow(name string, bytes int) bool {
 	m.log.Warn().Str("group", name).Int("group_bytes", own).EmbedObject(memory).
 		Msg("refused a group request at the memory limit for groups; delete unused groups or give the broker more memory")
 	return false
+}
+
+func (m *Machine) sizeOf(name string, g anyGroup) int {
+	return g.size() + m.offsets.bytes(name) + m.pending.bytes[name]
+}
+
+var _ coordinator.Sizer = (*Machine)(nil)
+
+// Sizes implements coordinator.Sizer.
+func (m *Machine) Sizes() iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for name, g := range m.all() {
+			if !yield(name, int64(m.sizeOf(name, g))) {
+				return
+			}
+		}
+	}
 }
 
 // MakeRoom removes what no client will miss: expired offsets, groups without members, offsets or
@@ -155,7 +177,7 @@ func (m *Machine) Release() {
 	m.offsets.release()
 	m.pending.release()
 	if m.reportMisplaced != nil {
-		m.reportMisplaced(0)
+		m.reportMisplaced(nil)
 	}
 }
 

@@ -100,3 +100,25 @@ func TestOversizedRecordsAreNotBuilt(t *testing.T) {
 		t.Errorf("member ID above 32,767 bytes: %v", code)
 	}
 }
+
+func TestLargeGroupsLeaveRoomForTheRestartOfASmallOne(t *testing.T) {
+	memory := NewMemory(1 << 20)
+	m := limitedMachine(memory)
+	for _, name := range []string{"small", "a", "b", "c", "d", "e"} {
+		handleAndReplay(m, commitOf(name, 1))
+	}
+	for i := range 1000 {
+		handleAndReplay(m, joinOf(string(rune('a'+i%5)), fmt.Sprint(i), 3))
+	}
+	if used := memory.Used(); used < memory.Limit()-4096 || used > memory.Limit() {
+		t.Fatalf("the large groups have not filled the limit, or have passed it: %d bytes are used", used)
+	}
+	for i := range 1000 {
+		if code := handleAndReplay(m, joinOf("small", fmt.Sprint(i), 3)); i < 5 && code != protocol.None {
+			t.Errorf("member %d of the small group: %v", i, code)
+		}
+	}
+	if used := memory.Used(); used > memory.Limit()+memory.Limit()/32 {
+		t.Errorf("the small group has grown on, and %d bytes are used", used)
+	}
+}

@@ -5,10 +5,10 @@ import (
 	"github.com/klamm/klamm/protocol"
 )
 
-// WatchPlacement makes the machine of a partition report how many of its groups have offsets that no client can
+// WatchPlacement makes the machine of a partition report which of its groups have offsets that no client can
 // find, because __consumer_offsets has gained partitions since they were committed. The machine reports after its load
-// and at each check of the retention, and reports 0 when it is released. Call it before the load.
-func (m *Machine) WatchPlacement(partition int32, report func(misplaced int)) {
+// and at each check of the retention, and reports none when it is released. Call it before the load.
+func (m *Machine) WatchPlacement(partition int32, report func(misplaced []string)) {
 	m.partition, m.reportMisplaced = partition, report
 }
 
@@ -17,10 +17,10 @@ func (m *Machine) checkPlacement() {
 	if m.reportMisplaced == nil || !exists {
 		return
 	}
-	misplaced := 0
+	var misplaced []string
 	for name := range m.offsets.byGroup {
 		if coordinator.PartitionOf(name, topic.NumPartitions()) != m.partition {
-			misplaced++
+			misplaced = append(misplaced, name)
 		}
 	}
 	m.reportMisplaced(misplaced)

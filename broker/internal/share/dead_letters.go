@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/share/inflight"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/cluster/mirrorstate"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
@@ -42,6 +43,7 @@ func (p *partition) runDeadLetters(ctx context.Context) {
 		if ctx.Err() != nil {
 			return // the next leader finds them in the state Archiving
 		}
+		p.s.reportDeadLetters(p.group, err)
 		if err != nil {
 			p.s.counters.deadLetterFailures.Add(1)
 			p.warn(err).Int64("offset", letters[0].First).Int("ranges", len(letters)).Msg("failed to write to the dead-letter topic; archiving the records without it")
@@ -51,6 +53,23 @@ func (p *partition) runDeadLetters(ctx context.Context) {
 		p.window.Archive(letters)
 		p.changedLocked()
 		p.mu.Unlock()
+	}
+}
+
+func deadLetterTask(group string) failure.Task {
+	return failure.Task{
+		Work:  fmt.Sprintf("write the dead letters of share group %.200q, so it archives their records without a copy", group),
+		Step:  "correct the dead-letter topic or the group's errors.deadletterqueue configs",
+		Group: group,
+	}
+}
+
+// reportDeadLetters passes the result of a write on to health, unless the broker has forgotten the group meanwhile.
+func (s *Service) reportDeadLetters(g *group, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.groups[g.name] == g {
+		s.cfg.Tasks.Report(deadLetterTask(g.name), err)
 	}
 }
 

@@ -100,5 +100,10 @@ func (s *Service) unloadUnused(context.Context) {
 
 // Memory returns how much of their limits the share coordinator and the share partitions use.
 func (s *Service) Memory() (state, partitions problem.Usage) {
-	return s.shards.Memory(), s.memory.Usage()
+	if partitions = s.memory.Usage(); partitions.Reached {
+		s.mu.Lock()
+		partitions.Largest = s.largestLocked(func(g *group) int64 { return g.bytes.Load() })
+		s.mu.Unlock()
+	}
+	return s.shards.Memory(), partitions
 }

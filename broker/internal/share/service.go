@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
@@ -39,6 +40,8 @@ type Config struct {
 	PartitionBytes int64
 	// SessionPartitions limits the partitions of all share sessions together.
 	SessionPartitions int
+	// Tasks, if set, gets the failures of background work.
+	Tasks *failure.Board
 
 	// Replicas is first called by Run or Apply.
 	Replicas func() *replica.Manager
@@ -76,10 +79,9 @@ type Service struct {
 	sessionClosed wait.Broadcast
 
 	// mu guards the rest, and the groups and their sessions. It is taken before partition.mu.
-	mu                sync.Mutex
-	groups            map[string]*group
-	sessions          int
-	sessionPartitions int
+	mu                          sync.Mutex
+	groups                      map[string]*group
+	sessions, sessionPartitions *sessionLimit
 }
 
 // New returns a service that does nothing until Run and Apply are called.
@@ -88,6 +90,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 		cfg: cfg, log: log.With().Str("component", "share").Logger(),
 		tasksAdded: make(chan struct{}, 1), groups: make(map[string]*group),
 	}
+	s.sessions, s.sessionPartitions = newSessionLimits(cfg)
 	s.image.Store(metadata.Empty())
 	s.stateCalls = peer.NewBatcher(cfg.Dial, sendStateCalls)
 	s.deadLetters = peer.NewBatcher(cfg.Dial, sendDeadLetters)
@@ -95,7 +98,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	s.letterMemory = semaphore.NewWeighted(s.letterLimit())
 	memory := statelimit.New(cfg.MemoryBytes)
 	s.shards = coordinator.New(coordinator.Config{
-		Topic: protocol.ShareGroupStateTopic, Node: cfg.Node, Memory: memory,
+		Topic: protocol.ShareGroupStateTopic, Node: cfg.Node, Memory: memory, Tasks: cfg.Tasks,
 		CommitTimeout: cfg.WriteTimeout, LoadBytes: cfg.LoadBytes, Codec: batch.Codec(cfg.Codec),
 		NewMachine: func(index int32) coordinator.Machine {
 			return sharestate.NewMachine(sharestate.Config{

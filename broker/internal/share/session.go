@@ -32,9 +32,10 @@ type group struct {
 	// letterMemory is the group's share of Service.letterMemory.
 	letterMemory *semaphore.Weighted
 
-	// Service.mu guards the maps.
-	sessions   map[string]*Session
-	partitions map[sharestate.Partition]*partition
+	// Service.mu guards the rest.
+	sessionPartitions int
+	sessions          map[string]*Session
+	partitions        map[sharestate.Partition]*partition
 }
 
 // Session is a member's share session with this broker. Its requests may overlap.
@@ -80,9 +81,10 @@ func (s *Service) Open(connection context.Context, groupID, member string, parti
 		}
 	}
 	old := g.sessions[member]
-	if old == nil && s.sessions >= s.cfg.MaxSessions {
-		return nil, protocol.Errorf(protocol.ErrShareSessionLimitReached,
-			"The broker has %d share sessions; raise group.share.max.share.sessions.", s.sessions)
+	if old == nil {
+		if err := s.makeRoomLocked(s.sessions, g, 1); err != nil {
+			return nil, err
+		}
 	}
 	x := &Session{s: s, group: g, member: member, epoch: 1, index: make(map[sharestate.Partition]*sessionEntry)}
 	if err := x.updateLocked(partitions, nil); err != nil {
@@ -93,7 +95,7 @@ func (s *Service) Open(connection context.Context, groupID, member string, parti
 		old.removeLocked()
 	}
 	s.groups[groupID], g.sessions[member] = g, x
-	s.sessions++
+	s.sessions.used++
 	g.unused.Store(false)
 	x.detach = context.AfterFunc(connection, func() {
 		if x.Close() {
@@ -135,9 +137,8 @@ func (x *Session) updateLocked(add, forget []sharestate.Partition) error {
 	if len(add) == 0 && len(forget) == 0 {
 		return nil
 	}
-	if len(add) > 0 && s.sessionPartitions+len(add) > s.cfg.SessionPartitions {
-		return protocol.Errorf(protocol.ErrShareSessionLimitReached,
-			"The share sessions of the broker are limited to %d partitions; give it more memory.", s.cfg.SessionPartitions)
+	if err := s.makeRoomLocked(s.sessionPartitions, x.group, len(add)); err != nil {
+		return err
 	}
 	entries := slices.Clone(x.entries)
 	for _, id := range add {
@@ -150,18 +151,27 @@ func (x *Session) updateLocked(add, forget []sharestate.Partition) error {
 		delete(x.index, id)
 	}
 	entries = slices.DeleteFunc(entries, func(e *sessionEntry) bool { return x.index[e.id] == nil })
-	s.sessionPartitions += len(entries) - len(x.entries)
+	x.countPartitionsLocked(len(entries) - len(x.entries))
 	x.entries = entries
 	return nil
+}
+
+func (x *Session) countPartitionsLocked(more int) {
+	x.s.sessionPartitions.used += more
+	x.group.sessionPartitions += more
 }
 
 // Close ends the session and releases the member's records. It returns false if the session
 // had already ended.
 func (x *Session) Close() bool {
+	x.s.mu.Lock()
+	defer x.s.mu.Unlock()
+	return x.closeLocked()
+}
+
+func (x *Session) closeLocked() bool {
 	s, g := x.s, x.group
 	rules := s.settingsOf(g).Rules
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if x.ended.Swap(true) {
 		return false
 	}
@@ -184,8 +194,8 @@ func (x *Session) removeLocked() {
 	x.detach()
 	x.replaceFetchLocked(nil)
 	delete(x.group.sessions, x.member)
-	x.s.sessions--
-	x.s.sessionPartitions -= len(x.entries)
+	x.s.sessions.used--
+	x.countPartitionsLocked(-len(x.entries))
 }
 
 // replaceFetchLocked lets only one fetch of the session wait. Each holds memory for all of the
@@ -200,6 +210,7 @@ func (x *Session) replaceFetchLocked(end context.CancelFunc) {
 func (s *Service) forgetIfEmptyLocked(g *group) {
 	if len(g.sessions) == 0 && len(g.partitions) == 0 && s.groups[g.name] == g {
 		delete(s.groups, g.name)
+		s.cfg.Tasks.Report(deadLetterTask(g.name), nil)
 	}
 }
 

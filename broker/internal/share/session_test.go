@@ -85,7 +85,7 @@ func TestSessionEndsOnlyWithItsOwnConnection(t *testing.T) {
 func TestOnlyTheLatestFetchOfASessionWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLetterTest(t)
-		s.cfg.SessionPartitions = 1
+		s.sessionPartitions.most = 1
 		topic, _ := s.image.Load().Topic("dlq.online")
 		id := sharestate.Partition{TopicID: topic.ID}
 		x := expecter(t)(nil)(s.Open(t.Context(), "g", "a", []sharestate.Partition{id}))

@@ -67,7 +67,7 @@ func (s *Service) Stats() Stats {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stats.Sessions, stats.SessionPartitions = s.sessions, s.sessionPartitions
+	stats.Sessions, stats.SessionPartitions = s.sessions.used, s.sessionPartitions.used
 	for _, g := range s.groups {
 		for _, p := range g.partitions {
 			p.mu.Lock()

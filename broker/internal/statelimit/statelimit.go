@@ -16,12 +16,8 @@ import (
 	"github.com/klamm/klamm/internal/wire/problem"
 )
 
-const (
-	// reportedFor is how long a refusal is reported. Refused clients retry much sooner.
-	reportedFor = time.Minute
-	// minFruitlessPause is the least time after an attempt that has not made enough room.
-	minFruitlessPause = time.Second
-)
+// minFruitlessPause is the least time after an attempt that has not made enough room.
+const minFruitlessPause = time.Second
 
 // Memory counts estimated heap bytes. It is safe for concurrent use.
 type Memory struct {
@@ -58,6 +54,12 @@ func (m *Memory) Admits(bytes int64, isNew bool) bool {
 		limit = limit / 4 * 3
 	}
 	return bytes <= 0 || m.Used()+bytes <= limit
+}
+
+// AdmitsModest reports whether an existing object may grow to a size that is too small to be what fills the limit.
+// Such objects may use an eighth more than the limit, so that their applications can restart.
+func (m *Memory) AdmitsModest(bytes, size int64) bool {
+	return size <= m.limit/64 && m.Used()+bytes <= m.limit+m.limit/8
 }
 
 // Refuse records that a client was refused, and asks for room for its retry.
@@ -97,7 +99,7 @@ func (m *Memory) Reclaim(ctx context.Context, makeRoom func(context.Context)) {
 // Usage returns what health reports. The limit counts as reached while a refusal is recent, and
 // while less than a hundredth of the room for new objects is left.
 func (m *Memory) Usage() problem.Usage {
-	recent := time.Since(wait.FromStamp(m.refused.Load())) < reportedFor
+	recent := time.Since(wait.FromStamp(m.refused.Load())) < problem.ReachedFor
 	return problem.Usage{Used: m.Used(), Limit: m.limit, Reached: recent || !m.Admits(max(m.limit/400*3, 1), true)}
 }
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/klamm/klamm/internal/wire/problem"
 )
 
 func TestRoomIsMadeBeforeNewObjectsAreRefused(t *testing.T) {
@@ -42,7 +44,7 @@ func TestFruitlessAttemptsPauseAndRefusalsAreReported(t *testing.T) {
 		if len(calls) != 1 || !m.Usage().Reached {
 			t.Errorf("%d attempts, and %+v", len(calls), m.Usage())
 		}
-		if time.Sleep(reportedFor); m.Usage().Reached {
+		if time.Sleep(problem.ReachedFor); m.Usage().Reached {
 			t.Error("an old refusal is still reported")
 		}
 		if m.Add(45); !m.Usage().Reached {

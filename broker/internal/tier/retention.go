@@ -63,3 +63,19 @@ func (k task) isOlder(s storage.SegmentExtent, timeMs int64) (bool, error) {
 	younger, found, err := k.Log.OffsetForTimestamp(timeMs)
 	return err == nil && (!found || younger.Offset >= s.End), err
 }
+
+// FutureTimestamps returns the remote segments at which the retention by age waits for a time that has not come.
+func (s *Service) FutureTimestamps() (all []storage.FutureTimestamp) {
+	for _, t := range s.all() {
+		st, m := t.TierState(), t.known()
+		if st.Log == nil || !st.Leads || m == nil || st.Config.Log.RetentionMs < 0 {
+			continue
+		}
+		if kept := m.From(st.Log.LogStartOffset()); len(kept) > 0 {
+			if future := st.Log.FutureTimestamp(kept[0].MaxTimestampMs, kept[0].End); future != nil {
+				all = append(all, *future)
+			}
+		}
+	}
+	return all
+}

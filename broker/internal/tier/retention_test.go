@@ -82,3 +82,27 @@ func TestRetentionWithoutTheBucketDoesNotTrustFileTimesAlone(t *testing.T) {
 		})
 	}
 }
+
+func TestRemoteSegmentWithAFutureTimestampIsReportedUntilItIsDeleted(t *testing.T) {
+	buckettest.Run(t, func(t *testing.T, c *buckettest.Cluster) {
+		b := c.Start(1)
+		topic := c.CreateTopic("t", tiered+" retention.ms=30000", b)
+		future := time.Now().AddDate(10, 0, 0)
+		builder := batch.NewBuilder(batch.Options{})
+		builder.Append(batch.Record{Timestamp: future.UnixMilli(), Value: []byte("a")})
+		built, err := builder.Build()
+		c.Must(err)
+		_, err = topic.Leader().AppendAsLeader(built, false, storage.AppendOptions{})
+		c.Must(err)
+		topic.Write("b")
+		topic.AwaitOffloaded(1, b)
+		if found := b.Tier.FutureTimestamps(); len(found) != 1 || !found[0].Time.Equal(future.Truncate(time.Millisecond)) || found[0].Below != 1 {
+			t.Errorf("got %v", found)
+		}
+		_, err = topic.Leader().DeleteRecords(1)
+		c.Must(err)
+		if found := b.Tier.FutureTimestamps(); len(found) != 0 {
+			t.Errorf("after the deletion, got %v", found)
+		}
+	})
+}

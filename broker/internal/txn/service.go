@@ -13,6 +13,7 @@ import (
 	"github.com/klamm/klamm/broker/internal/txn/txnstate"
 	"github.com/klamm/klamm/broker/replica"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/protocol"
@@ -34,6 +35,8 @@ type Config struct {
 	OffsetsPartitions int32
 	// MemoryBytes limits the state of the coordinator.
 	MemoryBytes int64
+	// Tasks, if set, gets the failures of background work.
+	Tasks *failure.Board
 
 	// Replicas is first called by Run or Apply.
 	Replicas    func() *replica.Manager
@@ -86,7 +89,7 @@ func New(cfg Config, log zerolog.Logger) *Service {
 	}
 	s.shards = coordinator.New(coordinator.Config{
 		Topic: protocol.TransactionStateTopic, Node: cfg.Node, LoadBytes: cfg.LoadBytes, Loaded: s.counters.loaded,
-		Memory: machine.Memory, MakeRoom: s.idleIDEvictor(machine.Memory),
+		Tasks: cfg.Tasks, Memory: machine.Memory, MakeRoom: s.idleIDEvictor(machine.Memory),
 		NewMachine: func(partition int32) coordinator.Machine {
 			own := machine
 			own.Partition = partition

@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/resources"
 	"github.com/klamm/klamm/internal/base/turns"
 	"github.com/klamm/klamm/internal/node/ownname"
@@ -44,6 +45,8 @@ type Node struct {
 	LogLevel api.LogLevel
 	// Metrics is nil without klamm.metrics.listener. A component registers its metrics once it exists.
 	Metrics *telemetry.Metrics
+	// Tasks collects the failures of background tasks that have no kind of problem of their own.
+	Tasks failure.Board
 
 	// Turns admits the work of clients. It is nil in a simulation.
 	Turns *turns.Scheduler
@@ -51,8 +54,10 @@ type Node struct {
 	Security  *security.Security
 	Quotas    *clientquota.Quotas
 	Listeners Listeners
-	Metadata  *Metadata
-	Volume    Volume
+	// ClientConnections are those of the broker's listeners. It is nil in a simulation.
+	ClientConnections *server.Connections
+	Metadata          *Metadata
+	Volume            Volume
 	// CaughtUp reports that the node has the current metadata, so that the authorizer can
 	// admit clients other than super users. It may be called repeatedly.
 	CaughtUp func()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
@@ -57,6 +58,7 @@ func followerConfig(n *host.Node, connect host.Connect) follower.Config {
 		DirectoryID: n.Dirs[0].ID(),
 		ClusterID:   n.ClusterID,
 		Bootstrap:   n.Config.Quorum.Bootstrap,
+		Tasks:       &n.Tasks,
 		DialNode: func(ctx context.Context, id protocol.NodeID, addr string) (follower.Conn, error) {
 			return connect(ctx, id, addr)
 		},
@@ -74,8 +76,15 @@ func followerConfig(n *host.Node, connect host.Connect) follower.Config {
 
 func snapshotPace(n *host.Node, take func(context.Context) error) replay.SnapshotPace {
 	pace := replay.SnapshotPace{Take: take, Age: n.Config.Metadata.SnapshotInterval, Trim: time.Minute}
+	pace.Report = func(err error) { n.Tasks.Report(snapshotTask, err) }
 	if _, set := n.Config.Static["metadata.log.max.record.bytes.between.snapshots"]; set {
 		pace.Bytes = n.Config.Metadata.SnapshotBytes
 	}
 	return pace
+}
+
+var snapshotTask = failure.Task{
+	Work:     "take a snapshot of the metadata, so the metadata log grows",
+	Step:     "if a controller is active, " + host.CheckMetadataDir,
+	Patience: time.Minute,
 }

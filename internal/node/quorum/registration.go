@@ -88,8 +88,12 @@ func (r *registrar) Publish(delta *metadata.Delta, img *metadata.Image) {
 	}
 	if decide.DueRegistration(img, r.registration) != nil {
 		wait.Signal(r.changes)
+	} else {
+		r.Tasks.Report(registrationTask, nil)
 	}
 }
+
+var registrationTask = failure.Task{Work: "register as a controller", Step: checkControllerAccess, Patience: time.Minute}
 
 func (r *registrar) run(ctx context.Context) error {
 	client := r.ControllerClient(r.controllerRole)
@@ -111,7 +115,11 @@ func (r *registrar) run(ctx context.Context) error {
 			continue
 		}
 		if leader >= 0 && leader != r.Config.Node.ID {
-			r.register(ctx, client, due)
+			err := r.register(ctx, client, due)
+			r.Tasks.Report(registrationTask, err)
+			if err != nil {
+				failure.Warn(ctx, r.Log).Err(err).Msg("this controller is not registered yet; retrying")
+			}
 		}
 		timer := time.NewTimer(registrationPause)
 		select {
@@ -125,22 +133,21 @@ func (r *registrar) run(ctx context.Context) error {
 	}
 }
 
-func (r *registrar) register(ctx context.Context, client *controllerclient.Client, req *kmsg.ControllerRegistrationRequest) {
+func (r *registrar) register(ctx context.Context, client *controllerclient.Client, req *kmsg.ControllerRegistrationRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
 	response, err := client.Do(ctx, req)
-	if err == nil {
-		resp, ok := response.(*kmsg.ControllerRegistrationResponse)
-		switch {
-		case !ok:
-			err = fmt.Errorf("unexpected response %T to a registration", response)
-		case resp.ErrorCode != 0:
-			err = protocol.Error(resp.ErrorCode)
-		default:
-			return
-		}
+	if err != nil {
+		return err
 	}
-	failure.Warn(ctx, r.Log).Err(err).Msg("this controller is not registered yet; retrying")
+	resp, ok := response.(*kmsg.ControllerRegistrationResponse)
+	switch {
+	case !ok:
+		return fmt.Errorf("unexpected response %T to a registration", response)
+	case resp.ErrorCode != 0:
+		return protocol.Error(resp.ErrorCode)
+	}
+	return nil
 }
 
 // catchUpWatcher reports when a controller's image is up to date. It implements replay.Subscriber.

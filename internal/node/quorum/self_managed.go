@@ -13,7 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
+	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/raftlog"
 	"github.com/klamm/klamm/storage/vfs"
@@ -109,12 +111,19 @@ func (m *selfManaged) unsettled() bool {
 	return !m.voted.Load() || !m.caughtUp.Load() || m.awaitsVote()
 }
 
+var quorumStateTask = failure.Task{
+	Work: "record the state of the quorum",
+	Step: host.CheckMetadataDir + ", and of klamm.quorum.founded.file if that is set",
+}
+
 // recordProgress updates sidefile.Voted and klamm.quorum.founded.file.
 func (m *selfManaged) recordProgress() {
 	if !m.caughtUp.Load() {
 		return
 	}
-	if err := errors.Join(m.recordFounding(), m.recordVote()); err != nil {
+	err := errors.Join(m.recordFounding(), m.recordVote())
+	m.Tasks.Report(quorumStateTask, err)
+	if err != nil {
 		m.RequestLog.Warn().Err(err).Msg("cannot record the state of the quorum; retrying")
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klamm/klamm/api"
 	"github.com/klamm/klamm/broker/controllerclient"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata/feature"
 	"github.com/klamm/klamm/metadata/record"
@@ -48,6 +49,11 @@ func (c *controllerRole) newVoterRecord() *voterRecord {
 	return v
 }
 
+// checkControllerAccess is the step for a controller whose requests the active controller refuses.
+const checkControllerAccess = "check that the node reaches the active controller, and that its principal is in super.users there"
+
+var voterRecordTask = failure.Task{Work: "update its entry among the voters", Step: checkControllerAccess, Patience: time.Minute}
+
 func (v *voterRecord) run(ctx context.Context) error {
 	client := v.ControllerClient(v.controllerRole)
 	defer client.Close()
@@ -74,6 +80,7 @@ func (v *voterRecord) run(ctx context.Context) error {
 				v.RequestLog.WithLevel(level).Err(err).Str("request", kmsg.NameForKey(req.Key())).Msg("failed to update this controller's voter record; retrying")
 			}
 		}
+		v.Tasks.Report(voterRecordTask, err)
 		if err == nil {
 			failures = 0
 		}

@@ -6,7 +6,10 @@
 // Report as JSON in the same field (report.go). The admin client adds what it sees itself.
 package problem
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 // Severity says whether a problem makes the cluster unhealthy.
 type Severity string
@@ -24,9 +27,11 @@ type Problem struct {
 	Severity Severity `json:"severity"`
 	// Node is the broker or voter that the problem is about, if any.
 	Node *int32 `json:"node,omitempty"`
-	// Topic and Group are set if the message names one. Only a principal that may describe them gets the message.
-	Topic string `json:"topic,omitempty"`
-	Group string `json:"group,omitempty"`
+	// Topic, Group and TransactionalID are set if the message names one. Only a principal that may describe them gets
+	// the message.
+	Topic           string `json:"topic,omitempty"`
+	Group           string `json:"group,omitempty"`
+	TransactionalID string `json:"transactionalId,omitempty"`
 	// Message says what is wrong, and then what to do. It may contain users' text.
 	Message string `json:"message"`
 	// Help is the section of the manual for the kind. The admin client sets it.
@@ -53,6 +58,12 @@ func (p Problem) OfTopic(name string) Problem {
 // OfGroup returns the problem with its group.
 func (p Problem) OfGroup(name string) Problem {
 	p.Group = name
+	return p
+}
+
+// OfTransactionalID returns the problem with its transactional ID.
+func (p Problem) OfTransactionalID(id string) Problem {
+	p.TransactionalID = id
 	return p
 }
 
@@ -93,4 +104,16 @@ type Usage struct {
 	Used, Limit int64
 	// Reached is set if clients are refused, or the next new one would be.
 	Reached bool
+	// Largest is what uses the most of a limit that is reached. It is zero if that is not known.
+	Largest User
+}
+
+// ReachedFor is how long after a refusal a limit counts as reached. Refused clients retry much sooner.
+const ReachedFor = time.Minute
+
+// User is one object that uses a limit, or several with similar names, of which Name is an example.
+type User struct {
+	Name    string
+	Objects int
+	Used    int64
 }

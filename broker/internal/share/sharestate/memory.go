@@ -1,6 +1,8 @@
 package sharestate
 
 import (
+	"iter"
+
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/protocol"
 )
@@ -40,6 +42,19 @@ func (m *Machine) put(key Key, e *entry) {
 		delete(m.entries, key)
 	} else {
 		m.entries[key] = e
+	}
+}
+
+var _ coordinator.Sizer = (*Machine)(nil)
+
+// Sizes implements coordinator.Sizer. The objects are share partitions, under the names of their groups.
+func (m *Machine) Sizes() iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for key, e := range m.entries {
+			if !yield(key.Group, sizeOf(key, e)) {
+				return
+			}
+		}
 	}
 }
 

@@ -1,6 +1,8 @@
 package txnstate
 
 import (
+	"iter"
+
 	"github.com/klamm/klamm/broker/coordinator"
 )
 
@@ -58,6 +60,19 @@ func (m *Machine) remove(id string) {
 	if x := m.transactions[id]; x != nil {
 		m.cfg.Memory.Add(-x.size(id))
 		delete(m.transactions, id)
+	}
+}
+
+var _ coordinator.Sizer = (*Machine)(nil)
+
+// Sizes implements coordinator.Sizer.
+func (m *Machine) Sizes() iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for id, x := range m.transactions {
+			if !yield(id, x.size(id)) {
+				return
+			}
+		}
 	}
 }
 
