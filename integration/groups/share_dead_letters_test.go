@@ -82,7 +82,7 @@ func TestTopicsThatDoNotTakeDeadLettersGetNone(t *testing.T) {
 			if n := q.Count(topic); n != 0 {
 				t.Errorf("%s has %d records", topic, n)
 			}
-			health, _, _ := harness.Run(t, "cluster", "health", "-b", q.Bootstrap())
+			health, _, _ := harness.Run(t, "cluster", "health", "-b", q.Bootstrap()[0])
 			if !strings.Contains(health, fmt.Sprintf("cannot write the dead letters of share group %q", q.name)) {
 				t.Errorf("health says:\n%s", health)
 			}
