@@ -74,8 +74,14 @@ func TestPipelinesThatNobodyReads(t *testing.T) {
 			other := connect(t, addr)
 			other.send(1, listGroupsRequest())
 			other.expect(1)
-			// Of 160 MB that each has asked for.
-			if grown := heaptest.Live() - before - int64(len(pipeline)); grown > clients*(2<<20) {
+			// A collection counts all that is allocated while it runs, so the server must first have filled the buffers.
+			held := func() int64 { return heaptest.Live() - before - int64(len(pipeline)) }
+			const limit = clients * (2 << 20) // of 160 MB that each has asked for
+			grown := held()
+			for deadline := time.Now().Add(5 * time.Second); grown > limit && time.Now().Before(deadline); {
+				grown = held()
+			}
+			if grown > limit {
 				t.Errorf("%d clients hold %d KiB", clients, grown>>10)
 			}
 			_ = other.Close()
