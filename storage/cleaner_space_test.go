@@ -87,21 +87,43 @@ func TestEarlyPassWhoseCopyDoesNotFitRefusesNoProducer(t *testing.T) {
 	for i := range 100 {
 		c.put(strings.Repeat("k", i+2) + "=" + strings.Repeat("v", 100_000))
 	}
+	expectNoRefusal := func(when string) {
+		t.Helper()
+		_, _, err := c.pass(c.LEO())
+		if refused := c.owner.SpaceStatus().RefusedWrites; !errors.Is(err, errNoCleaningRoom) || refused > 0 {
+			t.Errorf("%s, the pass has returned %v, and %d writes were refused", when, err, refused)
+		}
+	}
 	c.setVolume(20 << 20)
-	_, _, err := c.pass(c.LEO())
-	if status := c.owner.SpaceStatus(); !errors.Is(err, errNoCleaningRoom) || status.Full || status.RefusedWrites > 0 {
-		t.Errorf("the pass has returned %v, and left the volume at %+v", err, status)
+	expectNoRefusal("after the roll")
+	c.compaction = compaction{}
+	expectNoRefusal("as after a restart")
+
+	c.setVolume(20 << 20)
+	used := 20<<20 - c.owner.SpaceStatus().FreeBytes
+	c.setVolume(used + used/40)
+	c.setVolume(used + used/12)
+	if !c.owner.Full() || c.owner.refusesProducers() {
+		t.Fatalf("the volume is not recovering: %+v", c.owner.SpaceStatus())
+	}
+	expectNoRefusal("on a recovering volume")
+
+	failed := UncleanableLog{Dir: c.owner, Err: errNoCleaningRoom, retryAt: c.now().Add(time.Hour), room: cleaningRoom(c.owner)}
+	awaited := failed.awaitsRetry(c.now())
+	c.setVolume(2 * used)
+	if !awaited || failed.awaitsRetry(c.now()) {
+		t.Error("the backoff must last until the volume has more room")
 	}
 }
 
-func TestSmallLogIsCleanedOnAFullVolume(t *testing.T) {
+func TestSmallLogIsCleanedOnANearlyFullVolume(t *testing.T) {
 	c := newCompactedLog(t)
 	c.configure(func(cfg *LogConfig) { cfg.SegmentBytes, cfg.SegmentIndexBytes = 1<<30, 10<<20 })
-	for range 10 {
-		c.put("a=" + strings.Repeat("v", 50_000))
+	for range 100 {
+		c.put("a=" + strings.Repeat("v", 5000))
 	}
-	c.owner.space.full.Store(true)
-	if passes := c.cleanDue(); passes != 1 || c.Size() > 60_000 {
+	c.setVolume(580_000)
+	if passes := c.cleanDue(); passes != 1 || c.Size() > 6000 {
 		t.Errorf("after %d passes, the log has %d bytes", passes, c.Size())
 	}
 }

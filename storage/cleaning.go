@@ -37,7 +37,7 @@ type cleaning struct {
 	log         *Log
 	truncations int
 	planned     time.Time // from which the delete horizon counts
-	// floor is how many bytes an early pass must leave free. It is 0 for other passes.
+	// floor is how many bytes the pass must leave free for producers, or 0.
 	floor int64
 
 	// The cleaned segment, if one is being written.
@@ -61,8 +61,8 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	if err := l.Flush(l.LEO()); err != nil {
 		return result, false, err
 	}
-	if d.isEarly {
-		c.floor = l.owner.copyFloor()
+	if !d.mayUseReserve {
+		c.floor = l.owner.cleaningFloor()
 	}
 	plan, result, err := c.run(ctx, d, r)
 	if _, failedIO := errors.AsType[*fs.PathError](err); segment.IsDamage(err) || (failedIO && !isFull(err)) {
@@ -80,7 +80,6 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	}
 	state.firstDirty, state.earliestHorizon = result.FirstDirty, result.EarliestHorizon
 	state.unfinished, state.usedPermit = plan.End, plan.Permit
-	state.rolledEarly = state.rolledEarly && result.FirstDirty < plan.End
 	state.notBefore = l.now().Add(extraPassPause * l.now().Sub(began))
 	return result, true, nil
 }
@@ -232,16 +231,16 @@ func (c *cleaning) Create(base int64) (io.Writer, error) {
 	return c, nil
 }
 
-var errNoCleaningRoom = errors.New("the volume is short of space, and has no room for the cleaned copy of a segment")
+var errNoCleaningRoom = errors.New("the volume has no room for the cleaned copy of a segment")
 
-// Write appends to the cleaned segment. It may use half of the volume's reserve, since
-// cleaning is how a compacted topic frees space. An early pass stops before producers would be refused.
+// Write appends to the cleaned segment. It may use half of the volume's reserve, since cleaning is how a
+// compacted topic frees space. A pass with a floor stops before producers would be refused.
 func (c *cleaning) Write(p []byte) (int, error) {
 	if _, err := c.find(c.base); err != nil {
 		return 0, err
 	}
 	if c.floor > 0 && !c.log.owner.fitsAbove(c.floor, int64(len(p))) {
-		return 0, errNoCleaningRoom
+		return 0, fmt.Errorf("%w, which has over %d bytes, so free or add space there", errNoCleaningRoom, c.size)
 	}
 	if err := c.log.owner.admit(int64(len(p)), c.log.brokerWriter()); err != nil {
 		return 0, err

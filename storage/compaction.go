@@ -53,8 +53,6 @@ type compaction struct {
 	markers markerExpiry
 	// permit is the latest one, usedPermit that of the last complete pass.
 	permit, usedPermit cleaner.Permit
-	// rolledEarly is set from a roll for lack of space until the next complete pass.
-	rolledEarly bool
 	// notBefore delays passes that the dirty ratio does not justify.
 	notBefore time.Time
 	// truncations counts those that reached a closed segment.
@@ -143,8 +141,8 @@ type dirtiness struct {
 	future *FutureTimestamp
 	// due is set if a pass up to end should run.
 	due bool
-	// isEarly is set if only the lack of space has caused the pass.
-	isEarly bool
+	// mayUseReserve is set if the topic's own settings demand the pass, as opposed to a lack of space or another replica.
+	mayUseReserve bool
 }
 
 func (d dirtiness) ratio() float64 {
@@ -169,20 +167,19 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	active := l.activeLocked()
 	wanted := c.wanted > max(active.Base, l.localStartLocked()) && c.wanted <= stable
 	overdue := cfg.hasMaxLag() && now.Sub(active.Created).Milliseconds() > cfg.MaxLagMs
-	mustRoll := wanted || overdue || l.delaysTakeoverLocked()
-	if active.Size > 0 && (mustRoll || l.holdsScarceSpaceLocked()) {
+	if active.Size > 0 && (wanted || overdue || l.delaysTakeoverLocked() || l.holdsScarceSpaceLocked()) {
 		if err := l.rollLocked(appendSet{first: l.leo, next: l.leo}); err != nil {
 			return dirtiness{}, err
 		}
-		c.rolledEarly = !mustRoll
 	}
 	d, err := l.dirtySectionLocked(stable, now)
 	switch {
 	case err != nil:
 	case d.dirtyBytes > 0 && (d.ratio() > cfg.MinDirtyRatio || d.overdue > 0):
-		d.due, d.isEarly = true, c.rolledEarly && d.overdue == 0 && d.dirtyBytes < int64(l.cfg.SegmentBytes)
+		// Much less than a full segment may have been rolled early.
+		d.due, d.mayUseReserve = true, d.overdue > 0 || d.dirtyBytes >= int64(l.cfg.SegmentBytes)/16*15
 	case l.isWorthCleaningEarly(d.dirtyBytes, d.cleanBytes):
-		d.due, d.isEarly = true, true
+		d.due = true
 	case d.dirtyBytes > 0 && c.unfinished > d.firstDirty:
 		d.end, d.due = min(d.end, c.unfinished), true
 	case now.Before(c.notBefore):
@@ -196,18 +193,18 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	return d, err
 }
 
-// leastFullBytes replaces leastTightBytes on a full volume, which many small logs can fill.
+// leastFullBytes replaces leastTightBytes on a nearly full volume, which many small logs can fill.
 const leastFullBytes = 64 << 10
 
 // isWorthCleaningEarly reports whether a shortage of space justifies a pass for some dirty bytes, whatever
 // min.cleanable.dirty.ratio says. A volume can be tight for months, and each pass reads the whole log, so the log
-// must have grown by a quarter. On a full volume it cannot grow, so either condition is enough.
+// must have grown by a quarter. While producers are refused it cannot grow, so either condition is enough.
 func (l *Log) isWorthCleaningEarly(dirtyBytes, otherBytes int64) bool {
 	isLarge, hasGrown := dirtyBytes >= leastTightBytes, dirtyBytes >= max(otherBytes/4, leastFullBytes)
-	if l.owner.Full() {
+	if l.owner.refusesProducers() {
 		return isLarge || hasGrown
 	}
-	return l.owner.tight() && isLarge && hasGrown
+	return hasGrown && (l.owner.nearlyFull() || (isLarge && l.owner.tight()))
 }
 
 // holdsScarceSpaceLocked reports whether the active segment should roll, so that it can be cleaned early.

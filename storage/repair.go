@@ -150,7 +150,7 @@ func (r *repair) run(ctx context.Context, l *Log, base int64, sources []Source) 
 		return err
 	}
 	defer r.staged.remove()
-	r.staged.floor = l.owner.copyFloor()
+	r.staged.floor = l.owner.repairFloor()
 	missing := r.fetchPatches(ctx, sources)
 	if len(r.patches) == 0 && r.earlierBase != nil && base == l.firstBase() {
 		return r.widenMissingStart(*r.earlierBase)

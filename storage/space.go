@@ -53,6 +53,8 @@ type space struct {
 	// free does not reflect a disk quota.
 	exhausted atomic.Pointer[time.Time]
 	refused   atomic.Int64 // the number of writes refused for lack of space
+	// producerRefused is the time at which admit last refused a producer.
+	producerRefused atomic.Pointer[time.Time]
 }
 
 // SpaceStatus is the state of a log directory's volume.
@@ -160,23 +162,53 @@ func (d *Dir) admit(n int64, by writer) error {
 	if free := d.space.free.Load(); free-n < keep {
 		d.space.full.Store(!HasSpace(total, free))
 		d.space.refused.Add(1)
+		if by == byProducer {
+			d.space.producerRefused.Store(new(time.Now()))
+		}
 		return fmt.Errorf("%s: %w", d.path, protocol.Errorf(protocol.ErrKafkaStorageError,
 			"the log directory is full: it has %d bytes left, and %d are reserved for metadata", free, keep))
 	}
 	return nil
 }
 
-// copyFloor returns how many bytes a repair or an early pass of the cleaner must leave free if it begins
-// now. Their copies of segments are temporary and may turn out not to fit, so they must not cause produce
-// requests to be refused. On a full volume those requests are refused anyway, and the copies may use as
-// much space as replication.
-func (d *Dir) copyFloor() int64 {
+// refusesProducers is stricter than Full, which stays true for a while after producers are admitted again.
+func (d *Dir) refusesProducers() bool {
+	if d == nil {
+		return false
+	}
+	isRecent := func(at *time.Time) bool { return at != nil && time.Since(*at) < exhaustedFor }
+	total, free := d.space.total.Load(), d.space.free.Load()
+	if total > 0 && free <= reserve(total) {
+		return true
+	}
+	return isRecent(d.space.exhausted.Load()) || (d.space.full.Load() && isRecent(d.space.producerRefused.Load()))
+}
+
+// nearlyFull reports whether producers have less than twice the reserve left.
+func (d *Dir) nearlyFull() bool {
+	if d == nil {
+		return false
+	}
+	total := d.space.total.Load()
+	return total > 0 && d.space.free.Load() < 3*reserve(total)
+}
+
+// repairFloor returns how many bytes a repair that begins now must leave free.
+func (d *Dir) repairFloor() int64 { return d.copyFloor((*Dir).Full) }
+
+// cleaningFloor is repairFloor for a pass of the cleaner. A pass repeats, so it must not keep a recovering volume full.
+func (d *Dir) cleaningFloor() int64 { return d.copyFloor((*Dir).refusesProducers) }
+
+// copyFloor returns how many bytes the copies of segments must leave free. They are temporary and may
+// turn out not to fit, so they must not cause produce requests to be refused. On a full volume those
+// requests are refused anyway, and the copies may use as much space as replication.
+func (d *Dir) copyFloor(isFull func(*Dir) bool) int64 {
 	if d == nil {
 		return 0
 	}
 	_ = d.look() // after an error, use the previous values
 	keep := reserve(d.space.total.Load())
-	if d.Full() {
+	if isFull(d) {
 		return keep / int64(byBroker)
 	}
 	return min(2*keep, (keep+d.space.free.Load())/2)

@@ -46,7 +46,7 @@ func TestVolumeIsFullFromItsReserveUntilTwiceThatIsFree(t *testing.T) {
 	for _, step := range []struct {
 		free        int64
 		short, full bool
-		copyFloor   int64
+		repairFloor int64
 		level       string // of the message, if there is one
 	}{
 		{testVolumeBytes / 2, false, false, 12 * reserveUnit, ""},
@@ -64,7 +64,7 @@ func TestVolumeIsFullFromItsReserveUntilTwiceThatIsFree(t *testing.T) {
 		level, _, _ := strings.Cut(strings.Join(logged.lines, ""), ":")
 		expectEqual(t, what+"the message", level, step.level)
 		expectEqual(t, what+"the status", r.owner.SpaceStatus(), SpaceStatus{testVolumeBytes, step.free, step.short, step.full, 0})
-		expectEqual(t, what+"the floor of a repair", r.owner.copyFloor(), step.copyFloor)
+		expectEqual(t, what+"the floor of a repair", r.owner.repairFloor(), step.repairFloor)
 		expectEqual(t, what+"retention is due", len(r.store.retainNow) > 0, step.short)
 		if len(r.store.retainNow) > 0 {
 			<-r.store.retainNow
