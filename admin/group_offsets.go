@@ -123,7 +123,7 @@ func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPla
 func (c *Client) idleGroup(ctx context.Context, id string, mayBeNew bool) (_ *Group, isNew bool, _ error) {
 	g, err := c.Group(ctx, id)
 	switch {
-	case mayBeNew && errors.Is(err, protocol.ErrGroupIDNotFound):
+	case mayBeNew && (errors.Is(err, protocol.ErrGroupIDNotFound) || (err == nil && g.isMisplaced())):
 		return &Group{GroupSummary: GroupSummary{Type: ClassicGroup}}, true, nil
 	case err != nil:
 		return nil, false, err
@@ -133,6 +133,12 @@ func (c *Client) idleGroup(ctx context.Context, id string, mayBeNew bool) (_ *Gr
 		return nil, false, about("group", id, refusal(protocol.ErrNonEmptyGroup, new(fmt.Sprintf("it is %s, with %d member(s)", g.State, len(g.Members)))))
 	}
 	return g, false, nil
+}
+
+// isMisplaced reports whether a broker lists the group, but its coordinator lacks it. That happens after partitions
+// were added to __consumer_offsets.
+func (g *Group) isMisplaced() bool {
+	return g.incomplete != nil && protocol.CodeOf(convert(g.incomplete, "")) == protocol.ErrGroupIDNotFound
 }
 
 // committed returns the offsets that the group has.

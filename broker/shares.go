@@ -88,5 +88,5 @@ func (s *Shares) Handlers(groups *brokerapi.Groups, maxBytes int, quota brokerap
 // Memory returns how much of their limits the share coordinator and the share partitions use.
 func (s *Shares) Memory() (state, partitions problem.Usage) { return s.service.Memory() }
 
-// SessionUsage returns how much the share sessions use of the limits on their number and on their partitions.
-func (s *Shares) SessionUsage() (sessions, partitions problem.Usage) { return s.service.SessionUsage() }
+// Service returns the implementation, for the broker's other services. Its methods are internal.
+func (s *Shares) Service() *share.Service { return s.service }

@@ -38,18 +38,20 @@ func (s *shard) handle(ctx context.Context, queue []queued) {
 		if q.call != nil {
 			s.pending[q.token] = q.call
 		}
-		if round, ok := q.event.(*proofRound); ok {
-			s.endRound(round)
+		switch event := q.event.(type) {
+		case *proofRound:
+			s.endRound(event)
 			continue
-		}
-		if _, ok := q.event.(takeCensus); ok {
-			s.takeCensus()
+		case takeCensus:
+			s.takeCensus(event)
 			continue
-		}
-		if p, ok := q.event.(*Pause); ok {
+		case checkPlacement:
+			s.checkPlacement(event)
+			continue
+		case *Pause:
 			flush()
 			s.prove(ctx) // earlier calls should not wait for the end of the pause
-			s.pause(ctx, p, s.machine.Handle(time.Now(), q.token, p.event))
+			s.pause(ctx, event, s.machine.Handle(time.Now(), q.token, event.event))
 			continue
 		}
 		combines := combiner != nil && combiner.Combines(q.event)

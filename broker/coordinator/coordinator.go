@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -84,6 +85,8 @@ type Coordinator struct {
 	taskSlots chan struct{}
 	clock     wait.Clock // of the shards' timers
 	lateness  lateness
+	// partitions is the topic's number of partitions in the newest image.
+	partitions atomic.Int32
 
 	// mu guards the rest. It is a leaf.
 	mu      sync.Mutex
@@ -141,6 +144,11 @@ func (c *Coordinator) Apply(delta *metadata.Delta, _ *metadata.Image) {
 		if topic.Name != c.cfg.Topic {
 			continue
 		}
+		if topic.New != nil {
+			if n := int32(topic.New.NumPartitions()); c.partitions.Swap(n) != n {
+				c.Tell(checkPlacement{int(n)})
+			}
+		}
 		for before, after := range topic.Partitions() {
 			if after == nil || topic.New == nil {
 				c.resign(topic.ID, before.ID)
@@ -166,6 +174,7 @@ func (c *Coordinator) follow(topicID protocol.UUID, p *metadata.Partition) {
 	if leads {
 		s := newShard(c, topicID, p.ID, p.LeaderEpoch)
 		s.registration.Store(p)
+		s.tell(checkPlacement{int(c.partitions.Load())}) // no other goroutine has the shard's lock yet
 		c.shards[p.ID] = s
 		c.start = append(c.start, s)
 		wait.Signal(c.wake)

@@ -19,7 +19,7 @@ type Sizer interface {
 const censusInterval = 5 * time.Second
 
 // takeCensus is the event that makes a shard renew its census. The machine does not get it.
-type takeCensus struct{}
+type takeCensus struct{ then func() }
 
 // runReclaim has dead state removed whenever Config.Memory is crowded, until ctx ends.
 func (c *Coordinator) runReclaim(ctx context.Context) {
@@ -30,15 +30,29 @@ func (c *Coordinator) runReclaim(ctx context.Context) {
 		}
 		if c.cfg.Memory.Usage().Reached && time.Since(counted) >= censusInterval {
 			counted = time.Now()
-			c.Tell(takeCensus{})
+			c.Tell(takeCensus{then: c.findLargest})
 		}
 	})
 }
 
-func (s *shard) takeCensus() {
+func (s *shard) takeCensus(event takeCensus) {
 	if machine, ok := s.machine.(Sizer); ok {
 		s.census.Store(new(statelimit.TakeCensus(machine.Sizes())))
+		event.then()
 	}
+}
+
+// findLargest adds up the shards' censuses. The lock keeps an older sum from replacing a newer one.
+func (c *Coordinator) findLargest() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var all []statelimit.Census
+	for _, s := range c.shards {
+		if census := s.census.Load(); census != nil {
+			all = append(all, *census)
+		}
+	}
+	c.cfg.Memory.SetLargest(statelimit.Largest(all...))
 }
 
 // Memory returns how much of Config.Memory is used.
@@ -46,15 +60,5 @@ func (c *Coordinator) Memory() problem.Usage {
 	if c.cfg.Memory == nil {
 		return problem.Usage{}
 	}
-	usage := c.cfg.Memory.Usage()
-	if usage.Reached {
-		var all []statelimit.Census
-		for _, s := range c.all() {
-			if census := s.census.Load(); census != nil {
-				all = append(all, *census)
-			}
-		}
-		usage.Largest = statelimit.Largest(all...)
-	}
-	return usage
+	return c.cfg.Memory.Usage()
 }

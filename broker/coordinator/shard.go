@@ -36,6 +36,8 @@ type shard struct {
 	registration atomic.Pointer[metadata.Partition]
 	// census is nil until the coordinator has reached its memory limit.
 	census atomic.Pointer[statelimit.Census]
+	// misplaced is the result of the last checkPlacement, or nil.
+	misplaced atomic.Pointer[[]string]
 
 	// mu guards the queue. It is a leaf.
 	mu     sync.Mutex

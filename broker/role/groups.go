@@ -64,7 +64,6 @@ func (s *services) newGroups() *coordinator.Coordinator {
 		NewMachine: func(partition int32) coordinator.Machine {
 			groups := group.NewMachine(machine, log.With().Int32("partition", partition).Logger())
 			groups.SetExpiryClock(s.ageClock.Now)
-			s.stateTopics.watchPlacement(groups, partition)
 			if wrap := s.Simulation.Groups; wrap != nil {
 				return wrap(groups)
 			}

@@ -3,8 +3,6 @@ package role
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/broker/controllerclient"
-	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/cluster/clusterstate"
@@ -56,12 +53,10 @@ type internalTopics struct {
 	refused map[string]error
 	brokers int       // that can get replicas
 	grown   time.Time // when brokers last rose
-	// misplacedGroups has what the machines of the group coordinator have last reported.
-	misplacedGroups map[*group.Machine][]string
 }
 
 func (s *services) newInternalTopics() *internalTopics {
-	return &internalTopics{services: s, wake: make(chan struct{}, 1), refused: make(map[string]error), misplacedGroups: make(map[*group.Machine][]string)}
+	return &internalTopics{services: s, wake: make(chan struct{}, 1), refused: make(map[string]error)}
 }
 
 // Forward implements brokerapi.Forwarder.
@@ -213,19 +208,6 @@ func (t *internalTopics) problems() (all []problem.Problem) {
 	return all
 }
 
-// watchPlacement makes a machine of the group coordinator report its misplaced groups.
-func (t *internalTopics) watchPlacement(machine *group.Machine, partition int32) {
-	machine.WatchPlacement(partition, func(misplaced []string) {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if len(misplaced) == 0 {
-			delete(t.misplacedGroups, machine)
-		} else {
-			t.misplacedGroups[machine] = misplaced
-		}
-	})
-}
-
 // changeProblems lists the internal topics with a change that a controller now refuses. Kafka and earlier releases
 // accept such changes.
 func (t *internalTopics) changeProblems() (all []problem.Problem) {
@@ -240,18 +222,31 @@ func (t *internalTopics) changeProblems() (all []problem.Problem) {
 		}
 		if len(required) > 0 {
 			all = append(all, problem.New(problem.ConfigIgnored,
-				"the configs of %s endanger the state of %s, so klamm's brokers override them, which Kafka and earlier releases do not; run klamm config set topics/%[1]s %[3]s",
+				"the configs of %s, or the defaults that it inherits, endanger the state of %s, so klamm's brokers override them, which Kafka and earlier releases do not; run klamm config set topics/%[1]s %[3]s",
 				topic.name, topic.users, strings.Join(required, " ")))
 		}
 	}
-	t.mu.Lock()
-	groups := slices.Concat(slices.Collect(maps.Values(t.misplacedGroups))...)
-	t.mu.Unlock()
-	slices.Sort(groups)
-	for _, name := range groups {
+	return append(all, t.growthProblems()...)
+}
+
+// growthProblems lists the state that clients cannot find since partitions were added to its topic.
+func (t *internalTopics) growthProblems() (all []problem.Problem) {
+	if ids := t.transactions.Service().MisplacedKeys(); len(ids) > 0 {
+		all = append(all, problem.New(problem.InternalTopicGrown,
+			"producers cannot find %d transactional ID(s) of broker %d, because partitions were added to %s; "+
+				"restart the producers, whose open transactions are aborted at their timeouts, and this warning ends when the IDs expire",
+			len(ids), t.Config.Node.ID, protocol.TransactionStateTopic))
+	}
+	if keys := t.shares.Service().MisplacedKeys(); len(keys) > 0 {
+		all = append(all, problem.New(problem.InternalTopicGrown,
+			"share groups cannot find %d position(s) of broker %d, because partitions were added to %s; "+
+				"choose where those groups read with klamm group reset-offsets --topic",
+			len(keys), t.Config.Node.ID, protocol.ShareGroupStateTopic))
+	}
+	for _, name := range t.groups.MisplacedKeys() {
 		all = append(all, problem.New(problem.InternalTopicGrown,
 			"the clients of group %.200q cannot find its earlier offsets, because partitions were added to %s; "+
-				"check where the group reads, and correct that with klamm group reset-offsets and its flag --topic",
+				"choose where the group reads with klamm group reset-offsets --topic, and this warning ends when the earlier offsets expire",
 			name, protocol.OffsetsTopic).OfGroup(name))
 	}
 	return all

@@ -22,7 +22,7 @@ type brokerLimit struct {
 // limitProblems lists the limits that are filled by state which the broker must not evict.
 func (s *services) limitProblems() (all []problem.Problem) {
 	shareState, sharePartitions := s.shares.Memory()
-	shareSessions, shareSessionPartitions := s.shares.SessionUsage()
+	shareSessions, shareSessionPartitions := s.shares.Service().SessionUsage()
 	producers := problem.Usage{Used: int64(s.store.ProducerStates()), Limit: int64(s.Budget.ProducerStates)}
 	producers.Reached = producers.Used >= producers.Limit
 	ofGroup := problem.Problem.OfGroup
@@ -42,8 +42,8 @@ func (s *services) limitProblems() (all []problem.Problem) {
 		all = append(all, problem.New(problem.LimitReached,
 			"broker %d refuses clients at its limit for %s, with %d of %d %s in use; %s (docs/operate/runbook.md#a-limit-is-reached)",
 			s.Config.Node.ID, limit.what, limit.Used, limit.Limit, limit.unit, limit.remedy))
-		// A problem of its own, because not every principal may know of the name.
-		if largest := limit.Largest; largest.Used > 0 {
+		// A problem of its own, because not every principal may know of the name. A small user is not the cause.
+		if largest := limit.Largest; largest.Used > limit.Used/5 {
 			subject := fmt.Sprintf("%s %.200q uses", limit.user, largest.Name)
 			if largest.Objects > 1 {
 				subject = fmt.Sprintf("%d %ss with names like %.200q use", largest.Objects, limit.user, largest.Name)

@@ -29,6 +29,10 @@ func TestMistakesWithARunningNodeAreNamed(t *testing.T) {
 	n.expect(t, 1, "topic delete __consumer_offsets --dry-run", "would lose the offsets of groups")
 	n.expect(t, 1, "topic delete-records __consumer_offsets --before end --yes", "only its coordinator removes records")
 
+	n.expect(t, 0, "config set brokers klamm.policy.exempt.topics=__consumer_offsets")
+	n.expect(t, 0, "topic alter __consumer_offsets --partitions 53 --yes")
+	n.expect(t, 0, "group reset-offsets billing --yes"+reset)
+
 	const noPattern = `takes no pattern, so it does not change the 1 group(s) that match, such as "billing"`
 	n.expect(t, 2, "group reset-offsets bil*"+reset, noPattern)
 	n.expect(t, 2, "group reset-offsets bil* --yes --from-group billing", noPattern)

@@ -175,7 +175,7 @@ func TestBrokerDefaultsDoNotDeleteTheStateOfShareGroups(t *testing.T) {
 }
 
 func TestExemptionMustSpellOutAnInternalTopicAndHealthNamesTheGrowth(t *testing.T) {
-	w, apps := startWithState(t, "klamm.policy.exempt.topics=.*|__consumer_offsets_old", "offsets.retention.check.interval.ms=10")
+	w, apps := startWithState(t, "klamm.policy.exempt.topics=.*|__consumer_offsets_old")
 	grow := &kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: protocol.OffsetsTopic, Count: 7}}}
 	resp, err := apps[0].call(grow)
 	if message := resp.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorMessage; !errors.Is(err, kerr.PolicyViolation) || !strings.Contains(*message, "the offsets of groups") {
@@ -205,5 +205,19 @@ func TestInternalTopicThatAClientCreatesGetsItsRequiredConfigs(t *testing.T) {
 	policy, _ := w.node.Metadata.Replayer.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: app.name}, "cleanup.policy")
 	if policy != "compact" {
 		t.Errorf("the cleanup policy is %q", policy)
+	}
+}
+
+func TestHealthNamesEveryInternalTopicThatHasGrown(t *testing.T) {
+	w, apps := startWithState(t, config.PolicyExemptKey+"="+strings.Join(internalTopics, "|"))
+	for _, topic := range internalTopics {
+		_, err := apps[0].call(&kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: 47}}})
+		check(t, err)
+	}
+	for range 2 {
+		for _, topic := range internalTopics {
+			await(t, "the problem of "+topic, func() bool { return strings.Contains(w.problems(t), "partitions were added to "+topic) })
+		}
+		w.restart(t)
 	}
 }

@@ -64,8 +64,11 @@ func (n *neighbours) commit(group string, metadataBytes int) error {
 
 func TestFloodOfGroupsSparesAModestApplication(t *testing.T) {
 	n := startNeighbours(t)
-	n.fill(t, func(name string) error { return n.commit(name, 4000) })
-	n.expect(t, `groups with names like "job-0" use the largest part of broker 1's limit for groups`)
+	const named = `groups with names like "job-0" use the largest part of broker 1's limit for groups`
+	n.fill(t, func(name string) error { return n.commit(name, 2000) })
+	n.expect(t, named)
+	n.fill(t, func(name string) error { return n.commit(name, 4000) }) // the existing groups grow
+	check(t, n.commit("shop", 4000))
 }
 
 func TestFloodOfOpenTransactionsSparesAModestApplication(t *testing.T) {

@@ -67,6 +67,11 @@ func (m *Machine) names() []string {
 	return names
 }
 
+var _ coordinator.KeyLister = (*Machine)(nil)
+
+// StoredKeys implements coordinator.KeyLister. Of a group, only the offsets outlast its clients.
+func (m *Machine) StoredKeys() iter.Seq[string] { return maps.Keys(m.offsets.byGroup) }
+
 // all returns the groups by name.
 func (m *Machine) all() iter.Seq2[string, anyGroup] {
 	return func(yield func(string, anyGroup) bool) {

@@ -77,9 +77,6 @@ type Machine struct {
 	awaitsRejoin map[string]bool
 	// expiryClock may be nil; see package expiry.
 	expiryClock func() time.Time
-	// WatchPlacement sets these; reportMisplaced may be nil.
-	partition       int32
-	reportMisplaced func(groups []string)
 
 	retiring bool                // begin no generation
 	retirees []coordinator.Token // wait until those begun are complete
@@ -136,7 +133,6 @@ func (m *Machine) Loaded(now time.Time) coordinator.Outcome {
 	for _, name := range slices.Sorted(maps.Keys(m.modern)) {
 		t.resumeModern(m.modern[name])
 	}
-	m.checkPlacement()
 	t.timer("retention", m.cfg.RetentionCheck, retentionCheck{})
 	// Timers with one deadline fire in the order in which they were set.
 	for _, name := range slices.Sorted(maps.Keys(m.groups)) {
@@ -263,7 +259,6 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, event any) coordin
 		t.rewriteOffsets(e.group)
 	case retentionCheck:
 		t.timer("retention", t.cfg.RetentionCheck, retentionCheck{})
-		m.checkPlacement()
 		t.expireOffsets(m.names(), anyGroup.mayExpire)
 	case MakeRoom:
 		t.makeRoom(to)

@@ -60,11 +60,11 @@ func (m *Machine) mayGrow(name string, bytes int) bool {
 	memory, g, own := m.cfg.Memory, m.find(name), bytes
 	if g != nil {
 		own += m.sizeOf(name, g)
-		if memory.AdmitsModest(int64(bytes), int64(own)) {
-			return true
-		}
 	}
 	if memory.Admits(int64(bytes), g == nil) && int64(own) <= memory.Limit()/4 {
+		return true
+	}
+	if g != nil && memory.AdmitsModest(name, int64(bytes), int64(own)) {
 		return true
 	}
 	memory.Refuse()
@@ -176,9 +176,6 @@ func (m *Machine) Release() {
 	}
 	m.offsets.release()
 	m.pending.release()
-	if m.reportMisplaced != nil {
-		m.reportMisplaced(nil)
-	}
 }
 
 // offsetSize includes the key, because deleting a group builds a tombstone for

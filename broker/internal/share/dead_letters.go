@@ -59,7 +59,7 @@ func (p *partition) runDeadLetters(ctx context.Context) {
 func deadLetterTask(group string) failure.Task {
 	return failure.Task{
 		Work:  fmt.Sprintf("write the dead letters of share group %.200q, so it archives their records without a copy", group),
-		Step:  "correct the dead-letter topic or the group's errors.deadletterqueue configs",
+		Step:  "correct the dead-letter topic or the group's errors.deadletterqueue configs, and the next dead letter ends this warning",
 		Group: group,
 	}
 }

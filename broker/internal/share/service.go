@@ -221,3 +221,6 @@ func (s *Service) prune(index int32, offset int64) {
 		s.log.Warn().Err(err).Int32("partition", index).Int64("offset", offset).Msg("failed to prune __share_group_state")
 	}
 }
+
+// MisplacedKeys returns the share partitions whose state is stored in another partition than theirs.
+func (s *Service) MisplacedKeys() []string { return s.shards.MisplacedKeys() }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klamm/klamm/broker/internal/share/inflight"
 	"github.com/klamm/klamm/broker/internal/share/sharestate"
+	"github.com/klamm/klamm/broker/internal/statelimit"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/protocol"
 )
@@ -25,6 +26,7 @@ const (
 // group is a share group on this broker. It exists while it has sessions or share partitions.
 type group struct {
 	name     string
+	family   statelimit.Family
 	settings atomic.Pointer[settings]
 	// unused is set while there are no sessions.
 	unused atomic.Bool
@@ -76,7 +78,7 @@ func (s *Service) Open(connection context.Context, groupID, member string, parti
 	g := s.groups[groupID]
 	if g == nil {
 		g = &group{
-			name: groupID, letterMemory: semaphore.NewWeighted(s.groupLetterLimit()),
+			name: groupID, family: statelimit.FamilyOf(groupID), letterMemory: semaphore.NewWeighted(s.groupLetterLimit()),
 			sessions: make(map[string]*Session), partitions: make(map[sharestate.Partition]*partition),
 		}
 	}
@@ -95,7 +97,7 @@ func (s *Service) Open(connection context.Context, groupID, member string, parti
 		old.removeLocked()
 	}
 	s.groups[groupID], g.sessions[member] = g, x
-	s.sessions.used++
+	s.sessions.addLocked(g, 1)
 	g.unused.Store(false)
 	x.detach = context.AfterFunc(connection, func() {
 		if x.Close() {
@@ -157,7 +159,7 @@ func (x *Session) updateLocked(add, forget []sharestate.Partition) error {
 }
 
 func (x *Session) countPartitionsLocked(more int) {
-	x.s.sessionPartitions.used += more
+	x.s.sessionPartitions.addLocked(x.group, more)
 	x.group.sessionPartitions += more
 }
 
@@ -194,7 +196,7 @@ func (x *Session) removeLocked() {
 	x.detach()
 	x.replaceFetchLocked(nil)
 	delete(x.group.sessions, x.member)
-	x.s.sessions.used--
+	x.s.sessions.addLocked(x.group, -1)
 	x.countPartitionsLocked(-len(x.entries))
 }
 

@@ -20,45 +20,76 @@ type sessionLimit struct {
 
 	// Service.mu guards the rest.
 	used      int
+	byFamily  map[statelimit.Family]int // has no zeros
 	reachedAt time.Time
 }
 
 func newSessionLimits(cfg Config) (sessions, partitions *sessionLimit) {
 	sessions = &sessionLimit{
-		most:    cfg.MaxSessions,
-		ofGroup: func(g *group) int { return len(g.sessions) },
+		most:     cfg.MaxSessions,
+		byFamily: make(map[statelimit.Family]int),
+		ofGroup:  func(g *group) int { return len(g.sessions) },
 		refusal: protocol.Errorf(protocol.ErrShareSessionLimitReached,
 			"The broker has %d share sessions; raise group.share.max.share.sessions.", cfg.MaxSessions),
 	}
 	partitions = &sessionLimit{
-		most:    cfg.SessionPartitions,
-		ofGroup: func(g *group) int { return g.sessionPartitions },
+		most:     cfg.SessionPartitions,
+		byFamily: make(map[statelimit.Family]int),
+		ofGroup:  func(g *group) int { return g.sessionPartitions },
 		refusal: protocol.Errorf(protocol.ErrShareSessionLimitReached,
 			"The share sessions of the broker are limited to %d partitions; give it more memory.", cfg.SessionPartitions),
 	}
 	return sessions, partitions
 }
 
-// makeRoomLocked returns the limit's refusal unless a group may use more of it. At the limit, it closes sessions of a
-// group that uses over twice as much. Kafka refuses whoever comes last, which is often an application that has restarted.
+// addLocked records that a group uses more of the limit, or less if more is negative.
+func (l *sessionLimit) addLocked(g *group, more int) {
+	l.used += more
+	if l.byFamily[g.family] += more; l.byFamily[g.family] == 0 {
+		delete(l.byFamily, g.family)
+	}
+}
+
+// dominantLocked returns the family of groups that uses over half of the limit, if there is one.
+func (l *sessionLimit) dominantLocked() (_ statelimit.Family, exists bool) {
+	for family, used := range l.byFamily {
+		if used > l.most/2 {
+			return family, true
+		}
+	}
+	return 0, false
+}
+
+// makeRoomLocked returns the limit's refusal unless a group may use more of it. At the limit, a family of groups with
+// under a quarter takes sessions from one with over half. Kafka refuses whoever comes last, which is often an
+// application that has restarted.
 func (s *Service) makeRoomLocked(limit *sessionLimit, g *group, more int) error {
 	for more > 0 && limit.used+more > limit.most {
 		limit.reachedAt = time.Now()
-		largest := g
-		for _, other := range s.groups {
-			if cmp.Or(limit.ofGroup(other)-limit.ofGroup(largest), cmp.Compare(largest.name, other.name)) > 0 {
-				largest = other
-			}
-		}
-		if limit.ofGroup(largest) <= 2*(limit.ofGroup(g)+more) {
+		if limit.byFamily[g.family]+more > limit.most/4 {
 			return limit.refusal
 		}
-		slices.MaxFunc(slices.Collect(maps.Values(largest.sessions)), func(a, b *Session) int {
-			return cmp.Or(len(a.entries)-len(b.entries), cmp.Compare(a.member, b.member))
-		}).closeLocked()
+		dominant, exists := limit.dominantLocked()
+		if !exists {
+			return limit.refusal
+		}
+		s.largestSessionLocked(dominant).closeLocked()
 		s.counters.evictions.Add(1)
 	}
 	return nil
+}
+
+// largestSessionLocked returns the session with the most partitions of a family that has sessions.
+func (s *Service) largestSessionLocked(family statelimit.Family) *Session {
+	var sessions []*Session
+	for _, g := range s.groups {
+		if g.family == family {
+			sessions = slices.AppendSeq(sessions, maps.Values(g.sessions))
+		}
+	}
+	return slices.MaxFunc(sessions, func(a, b *Session) int {
+		return cmp.Or(len(a.entries)-len(b.entries), cmp.Compare(a.group.name, b.group.name), cmp.Compare(a.member, b.member))
+	})
 }
 
 // SessionUsage returns how much the share sessions use of the limits on their number and on their partitions.

@@ -3,7 +3,9 @@ package share
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -108,4 +110,29 @@ func TestOnlyTheLatestFetchOfASessionWaits(t *testing.T) {
 			t.Error("a fetch waits after its session has closed")
 		}
 	})
+}
+
+func TestFloodOfGroupsTakesNoSessionFromARunningApplication(t *testing.T) {
+	for _, flood := range []struct {
+		name func(i int) string
+		// want is the result of a further session, for which the flood's names must show that they belong together.
+		want error
+	}{
+		{func(i int) string { return fmt.Sprint("tmp-", i) }, nil},
+		{func(i int) string { return strings.Repeat("t", i+1) }, protocol.ErrShareSessionLimitReached},
+	} {
+		s, expect := New(Config{Share: config.Share{MaxSessions: 100}, Static: config.FromMap(nil)}, zerolog.Nop()), expecter(t)
+		for i := range 20 {
+			expect(nil)(s.Open(t.Context(), "billing", fmt.Sprint(i), nil))
+		}
+		for i := range 200 {
+			if _, err := s.Open(t.Context(), flood.name(i), "m", nil); (err == nil) != (i < 80) {
+				t.Fatalf("session %d of the flood: %v", i, err)
+			}
+		}
+		for i := range 20 {
+			expect(nil)(s.Continue("billing", fmt.Sprint(i), 1, nil, nil))
+		}
+		expect(flood.want)(s.Open(t.Context(), "billing", "further", nil))
+	}
 }

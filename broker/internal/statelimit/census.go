@@ -40,9 +40,9 @@ func Largest(partitions ...Census) problem.User {
 
 func merge(users iter.Seq[problem.User]) Census {
 	var all Census
-	index := make(map[uint64]int)
+	index := make(map[Family]int)
 	for user := range users {
-		family := familyOf(user.Name)
+		family := FamilyOf(user.Name)
 		i, isKnown := index[family]
 		if !isKnown {
 			index[family], all = len(all), append(all, user)
@@ -54,13 +54,20 @@ func merge(users iter.Seq[problem.User]) Census {
 	return slices.Clone(all[:min(len(all), censusFamilies)])
 }
 
-// familyOf hashes the words of a name that contain no digit.
-func familyOf(name string) uint64 {
-	hash := fnv.New64a()
+// Family identifies the names that differ only in their generated words.
+type Family uint64
+
+// FamilyOf hashes the words of a name. A run of words that contain a digit counts as one placeholder.
+func FamilyOf(name string) Family {
+	hash, wasGenerated := fnv.New64a(), false
 	for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
-		if !strings.ContainsFunc(word, unicode.IsDigit) {
+		isGenerated := strings.ContainsFunc(word, unicode.IsDigit)
+		if !isGenerated {
 			hash.Write([]byte(word))
+		} else if !wasGenerated {
+			hash.Write([]byte("*"))
 		}
+		wasGenerated = isGenerated
 	}
-	return hash.Sum64()
+	return Family(hash.Sum64())
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestCensusAddsUpGeneratedNamesOverAllPartitions(t *testing.T) {
-	first, second := map[string]int64{"billing": 150}, map[string]int64{"orders": 150}
+	first, second := map[string]int64{"billing": 150}, map[string]int64{"report": 150}
 	for i := range 100 {
 		first[fmt.Sprintf("report-%d-3f9a", i)], second[fmt.Sprintf("report.x%d", i)] = 1, 1
 		first[fmt.Sprintf("%c%c", 'a'+i/10, 'a'+i%10)] = 2

@@ -26,6 +26,8 @@ type Memory struct {
 	freed   atomic.Int64  // in total
 	refused atomic.Int64  // time of the last refusal, as a wait.Stamp
 	wanted  chan struct{} // size 1: room is wanted
+	// largest is the result of the last census, or nil.
+	largest atomic.Pointer[problem.User]
 }
 
 // New returns a limit of the given number of bytes.
@@ -56,11 +58,17 @@ func (m *Memory) Admits(bytes int64, isNew bool) bool {
 	return bytes <= 0 || m.Used()+bytes <= limit
 }
 
-// AdmitsModest reports whether an existing object may grow to a size that is too small to be what fills the limit.
-// Such objects may use an eighth more than the limit, so that their applications can restart.
-func (m *Memory) AdmitsModest(bytes, size int64) bool {
+// AdmitsModest reports whether an existing object may grow by bytes to a size, because it is not what fills the limit:
+// it is small, and not of the largest family. Such objects may use an eighth more, so that their applications can restart.
+func (m *Memory) AdmitsModest(name string, bytes, size int64) bool {
+	if largest := m.largest.Load(); largest != nil && largest.Objects > 1 && FamilyOf(largest.Name) == FamilyOf(name) {
+		return false
+	}
 	return size <= m.limit/64 && m.Used()+bytes <= m.limit+m.limit/8
 }
+
+// SetLargest records the family that uses the most.
+func (m *Memory) SetLargest(family problem.User) { m.largest.Store(&family) }
 
 // Refuse records that a client was refused, and asks for room for its retry.
 func (m *Memory) Refuse() {
@@ -100,7 +108,11 @@ func (m *Memory) Reclaim(ctx context.Context, makeRoom func(context.Context)) {
 // while less than a hundredth of the room for new objects is left.
 func (m *Memory) Usage() problem.Usage {
 	recent := time.Since(wait.FromStamp(m.refused.Load())) < problem.ReachedFor
-	return problem.Usage{Used: m.Used(), Limit: m.limit, Reached: recent || !m.Admits(max(m.limit/400*3, 1), true)}
+	usage := problem.Usage{Used: m.Used(), Limit: m.limit, Reached: recent || !m.Admits(max(m.limit/400*3, 1), true)}
+	if largest := m.largest.Load(); largest != nil && usage.Reached {
+		usage.Largest = *largest
+	}
+	return usage
 }
 
 // MarshalZerologObject adds the fields of a refusal's log line.

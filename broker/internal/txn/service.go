@@ -166,3 +166,6 @@ func (s *Service) replica(tp protocol.TopicPartition) (*replica.Partition, bool)
 	}
 	return s.cfg.Replicas().Partition(topic.ID, tp.Partition)
 }
+
+// MisplacedKeys returns the transactional IDs that are stored in another partition than theirs.
+func (s *Service) MisplacedKeys() []string { return s.shards.MisplacedKeys() }

@@ -33,7 +33,7 @@ func (w *file) open() (err error) {
 
 var writeTask = failure.Task{
 	Work: "write its audit log, so events are lost",
-	Step: "check the space and the permissions of the directory of klamm.audit.log",
+	Step: "check the space and the permissions of the directory of klamm.audit.log, and the next event ends this warning",
 }
 
 // Write never fails: a full disk must not stop the node, so it is logged and counted instead.

@@ -2,6 +2,7 @@ package sharestate
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -251,4 +252,17 @@ func (m *Machine) change(nowMs int64, key Key, next entry, changed []Batch) []co
 func nextSnapshot(nowMs int64, key Key, next entry) []coordinator.Record {
 	next.snapshotEpoch, next.createMs, next.writeMs = next.snapshotEpoch+1, nowMs, nowMs
 	return []coordinator.Record{snapshotRecord(key, &next)}
+}
+
+var _ coordinator.KeyLister = (*Machine)(nil)
+
+// StoredKeys implements coordinator.KeyLister.
+func (m *Machine) StoredKeys() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for key := range m.entries {
+			if !yield(key.String()) {
+				return
+			}
+		}
+	}
 }

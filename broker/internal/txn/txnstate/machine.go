@@ -2,6 +2,8 @@ package txnstate
 
 import (
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -198,3 +200,8 @@ func (m *Machine) expire(now time.Time) coordinator.Outcome {
 	}
 	return out
 }
+
+var _ coordinator.KeyLister = (*Machine)(nil)
+
+// StoredKeys implements coordinator.KeyLister.
+func (m *Machine) StoredKeys() iter.Seq[string] { return maps.Keys(m.transactions) }
