@@ -87,6 +87,10 @@ func TestFloodOfOpenTransactionsSparesAModestApplication(t *testing.T) {
 func TestFloodOfShareGroupsSparesAModestApplication(t *testing.T) {
 	n := startNeighbours(t)
 	n.fill(t, func(name string) error {
+		// A refusal comes only after the broker has retried for 20 s.
+		if text := n.problems(t); strings.Contains(text, "limit for the state of share groups") {
+			return errors.New(text)
+		}
 		_, err := n.greedy.call(&kmsg.AlterShareGroupOffsetsRequest{GroupID: name, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
 			{Topic: "job", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{}}},
 		}})
