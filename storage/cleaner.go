@@ -63,21 +63,6 @@ type UncleanableLog struct {
 
 	backoff wait.Backoff
 	retryAt time.Time
-	// room is what a pass could have written at the time of the failure.
-	room int64
-}
-
-// awaitsRetry reports whether the backoff lasts. After a lack of space, it ends early once there is much more.
-func (u UncleanableLog) awaitsRetry(now time.Time) bool {
-	return now.Before(u.retryAt) && (!errors.Is(u.Err, errNoCleaningRoom) || cleaningRoom(u.Dir) < 2*u.room+leastFullBytes)
-}
-
-func cleaningRoom(d *Dir) int64 {
-	if d == nil {
-		return 0
-	}
-	floor := d.cleaningFloor()
-	return max(d.space.free.Load()-floor, 0)
 }
 
 const (
@@ -241,7 +226,7 @@ func (c *Cleaner) dueLogs(pool cleanerPool, running map[*Log]bool) (due []dirtyL
 			continue
 		}
 		compacted[l] = true
-		if running[l] || failed[l].awaitsRetry(now) {
+		if running[l] || now.Before(failed[l].retryAt) {
 			continue
 		}
 		d, err := l.dirtiness(c.highWatermark(l.TopicID(), tp.Partition))
@@ -294,10 +279,6 @@ func (c *Cleaner) clean(ctx context.Context, d dirtyLog, resources cleaner.Resou
 
 // noteOutcome marks a log as uncleanable, or no longer so.
 func (c *Cleaner) noteOutcome(d dirtyLog, err error) {
-	var room int64
-	if errors.Is(err, errNoCleaningRoom) {
-		room = cleaningRoom(d.log.owner)
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	interrupted := errors.Is(err, errSuperseded)
@@ -316,7 +297,7 @@ func (c *Cleaner) noteOutcome(d dirtyLog, err error) {
 		backoff = earlier.backoff
 	}
 	pause := backoff.Next()
-	c.uncleanable[d.log] = UncleanableLog{d.tp, d.log.owner, d.dirtyBytes, err, backoff, c.store.cfg.Now().Add(pause), room}
+	c.uncleanable[d.log] = UncleanableLog{d.tp, d.log.owner, d.dirtyBytes, err, backoff, c.store.cfg.Now().Add(pause)}
 	c.log.Error().Err(err).Str("topic", d.tp.Topic).Int32("partition", d.tp.Partition).Dur("retry_in", pause).
 		Msg("cannot compact the log; it grows until the cause is fixed")
 }

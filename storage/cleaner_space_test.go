@@ -1,12 +1,12 @@
 package storage
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // newLogWithDefaultSegments returns a log in which ten keys have been overwritten with 4 MB.
@@ -87,18 +87,28 @@ func TestEarlyPassWhoseCopyDoesNotFitRefusesNoProducer(t *testing.T) {
 	for i := range 100 {
 		c.put(strings.Repeat("k", i+2) + "=" + strings.Repeat("v", 100_000))
 	}
-	expectNoRefusal := func(when string) {
+	var writes int
+	c.mem.SetHook(func(op vfs.Op) error {
+		if op.Kind == "write" && strings.Contains(op.Path, ".cleaned") {
+			writes++
+		}
+		return nil
+	})
+	expectAttempt := func(when string, want bool) {
 		t.Helper()
-		_, _, err := c.pass(c.LEO())
-		if refused := c.owner.SpaceStatus().RefusedWrites; !errors.Is(err, errNoCleaningRoom) || refused > 0 {
-			t.Errorf("%s, the pass has returned %v, and %d writes were refused", when, err, refused)
+		writes = 0
+		_, ran, err := c.pass(c.LEO())
+		if refused := c.owner.SpaceStatus().RefusedWrites; ran || err != nil || refused > 0 || (writes > 0) != want {
+			t.Errorf("%s, the pass has returned %v and %v after %d writes, and %d writes were refused", when, ran, err, writes, refused)
 		}
 	}
 	c.setVolume(20 << 20)
-	expectNoRefusal("after the roll")
+	expectAttempt("after the roll", true)
+	expectAttempt("without more space", false)
 	c.compaction = compaction{}
-	expectNoRefusal("as after a restart")
+	expectAttempt("as after a restart", true)
 
+	c.compaction = compaction{}
 	c.setVolume(20 << 20)
 	used := 20<<20 - c.owner.SpaceStatus().FreeBytes
 	c.setVolume(used + used/40)
@@ -106,13 +116,23 @@ func TestEarlyPassWhoseCopyDoesNotFitRefusesNoProducer(t *testing.T) {
 	if !c.owner.Full() || c.owner.refusesProducers() {
 		t.Fatalf("the volume is not recovering: %+v", c.owner.SpaceStatus())
 	}
-	expectNoRefusal("on a recovering volume")
+	expectAttempt("on a recovering volume", true)
+	c.setVolume(3 * used)
+	if passes := c.cleanDue(); passes != 1 {
+		t.Errorf("with more space, there were %d passes", passes)
+	}
+}
 
-	failed := UncleanableLog{Dir: c.owner, Err: errNoCleaningRoom, retryAt: c.now().Add(time.Hour), room: cleaningRoom(c.owner)}
-	awaited := failed.awaitsRetry(c.now())
-	c.setVolume(2 * used)
-	if !awaited || failed.awaitsRetry(c.now()) {
-		t.Error("the backoff must last until the volume has more room")
+func TestPassAfterARollByAgeMayUseTheReserve(t *testing.T) {
+	c := newLogWithDefaultSegments(t, func(cfg *CompactionConfig) { cfg.MinDirtyRatio = 0.5 })
+	c.configure(func(cfg *LogConfig) { cfg.SegmentMs = time.Hour.Milliseconds() })
+	c.setVolume(4_750_000) // the copy of 500 kB needs a part of the room for producers
+	if passes := c.cleanDue(); passes != 0 {
+		t.Fatalf("before segment.ms, there were %d passes", passes)
+	}
+	c.wait(time.Hour)
+	if passes := c.cleanDue(); passes != 1 || c.Size() > 600_000 {
+		t.Errorf("after segment.ms and %d passes, the log has %d bytes", passes, c.Size())
 	}
 }
 

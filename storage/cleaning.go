@@ -37,7 +37,7 @@ type cleaning struct {
 	log         *Log
 	truncations int
 	planned     time.Time // from which the delete horizon counts
-	// floor is how many bytes the pass must leave free for producers, or 0.
+	// floor is how many bytes an early pass must leave free for producers. It is 0 for other passes.
 	floor int64
 
 	// The cleaned segment, if one is being written.
@@ -61,8 +61,9 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	if err := l.Flush(l.LEO()); err != nil {
 		return result, false, err
 	}
-	if !d.mayUseReserve {
-		c.floor = l.owner.cleaningFloor()
+	var free int64
+	if d.isEarly {
+		c.floor, free = l.owner.producersFloor(), l.owner.SpaceStatus().FreeBytes
 	}
 	plan, result, err := c.run(ctx, d, r)
 	if _, failedIO := errors.AsType[*fs.PathError](err); segment.IsDamage(err) || (failedIO && !isFull(err)) {
@@ -72,9 +73,14 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	defer l.mu.Unlock()
 	if err := cmp.Or(c.checkLocked(), err); err != nil {
 		l.compaction.markers = markerExpiry{}
+		if errors.Is(err, errNoEarlyRoom) { // the log is not uncleanable, and its ordinary pass must not be delayed
+			l.compaction.tooLittleSpace = free
+			return result, false, nil
+		}
 		return result, false, err
 	}
 	state := &l.compaction
+	state.tooLittleSpace = 0
 	if l.opts.internalTopic {
 		state.markers = state.markers.after(plan, result, c.planned, l.now())
 	}
@@ -231,16 +237,16 @@ func (c *cleaning) Create(base int64) (io.Writer, error) {
 	return c, nil
 }
 
-var errNoCleaningRoom = errors.New("the volume has no room for the cleaned copy of a segment")
+var errNoEarlyRoom = errors.New("the cleaned copy of a segment would leave producers no space")
 
 // Write appends to the cleaned segment. It may use half of the volume's reserve, since cleaning is how a
-// compacted topic frees space. A pass with a floor stops before producers would be refused.
+// compacted topic frees space. An early pass stops before producers would be refused.
 func (c *cleaning) Write(p []byte) (int, error) {
 	if _, err := c.find(c.base); err != nil {
 		return 0, err
 	}
 	if c.floor > 0 && !c.log.owner.fitsAbove(c.floor, int64(len(p))) {
-		return 0, fmt.Errorf("%w, which has over %d bytes, so free or add space there", errNoCleaningRoom, c.size)
+		return 0, errNoEarlyRoom
 	}
 	if err := c.log.owner.admit(int64(len(p)), c.log.brokerWriter()); err != nil {
 		return 0, err

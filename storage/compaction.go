@@ -53,6 +53,8 @@ type compaction struct {
 	markers markerExpiry
 	// permit is the latest one, usedPermit that of the last complete pass.
 	permit, usedPermit cleaner.Permit
+	// tooLittleSpace is the volume's free space with which the last early pass did not fit, or 0.
+	tooLittleSpace int64
 	// notBefore delays passes that the dirty ratio does not justify.
 	notBefore time.Time
 	// truncations counts those that reached a closed segment.
@@ -141,8 +143,8 @@ type dirtiness struct {
 	future *FutureTimestamp
 	// due is set if a pass up to end should run.
 	due bool
-	// mayUseReserve is set if the topic's own settings demand the pass, as opposed to a lack of space or another replica.
-	mayUseReserve bool
+	// isEarly is set if only a lack of space causes the pass, and producers are still admitted.
+	isEarly bool
 }
 
 func (d dirtiness) ratio() float64 {
@@ -173,13 +175,16 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 		}
 	}
 	d, err := l.dirtySectionLocked(stable, now)
+	isDirty := d.dirtyBytes > 0 && (d.ratio() > cfg.MinDirtyRatio || d.overdue > 0)
+	mayFreeSpace := isDirty || l.isWorthCleaningEarly(d.dirtyBytes, d.cleanBytes)
 	switch {
 	case err != nil:
-	case d.dirtyBytes > 0 && (d.ratio() > cfg.MinDirtyRatio || d.overdue > 0):
-		// Much less than a full segment may have been rolled early.
-		d.due, d.mayUseReserve = true, d.overdue > 0 || d.dirtyBytes >= int64(l.cfg.SegmentBytes)/16*15
-	case l.isWorthCleaningEarly(d.dirtyBytes, d.cleanBytes):
+	case isDirty && (d.overdue > 0 || !l.wasRolledEarlyLocked(d, now)):
 		d.due = true
+	case mayFreeSpace && l.owner.refusesProducers():
+		d.due = true
+	case mayFreeSpace && l.mayFitEarlyLocked():
+		d.due, d.isEarly = true, true
 	case d.dirtyBytes > 0 && c.unfinished > d.firstDirty:
 		d.end, d.due = min(d.end, c.unfinished), true
 	case now.Before(c.notBefore):
@@ -191,6 +196,21 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	}
 	d.due = d.due && !l.postponesCleaningLocked()
 	return d, err
+}
+
+// wasRolledEarlyLocked reports whether the dirty section of a log on a tight volume is so small and young that it
+// would still be the active segment with enough space. Unlike a flag, that is also known after a restart.
+func (l *Log) wasRolledEarlyLocked(d dirtiness, now time.Time) bool {
+	if !l.owner.tight() || d.dirtyBytes >= int64(l.cfg.SegmentBytes)/16*15 {
+		return false
+	}
+	first, err := l.firstTimestampLocked(l.segments[max(l.segmentIndexLocked(d.firstDirty), 0)])
+	return err == nil && now.UnixMilli()-first < l.cfg.SegmentMs-l.cfg.SegmentJitterMs // the pass reports an error
+}
+
+// mayFitEarlyLocked is false from an early pass that did not fit until the volume has a quarter more free space.
+func (l *Log) mayFitEarlyLocked() bool {
+	return l.owner.SpaceStatus().FreeBytes >= l.compaction.tooLittleSpace/4*5
 }
 
 // leastFullBytes replaces leastTightBytes on a nearly full volume, which many small logs can fill.

@@ -193,25 +193,26 @@ func (d *Dir) nearlyFull() bool {
 	return total > 0 && d.space.free.Load() < 3*reserve(total)
 }
 
-// repairFloor returns how many bytes a repair that begins now must leave free.
-func (d *Dir) repairFloor() int64 { return d.copyFloor((*Dir).Full) }
+// producersFloor returns how many bytes a repair or an early pass of the cleaner must leave free if it begins
+// now. Their copies of segments are temporary and may turn out not to fit, so they must not cause produce
+// requests to be refused.
+func (d *Dir) producersFloor() int64 {
+	_ = d.look() // after an error, use the previous values
+	keep := reserve(d.space.total.Load())
+	return min(2*keep, (keep+d.space.free.Load())/2)
+}
 
-// cleaningFloor is repairFloor for a pass of the cleaner. A pass repeats, so it must not keep a recovering volume full.
-func (d *Dir) cleaningFloor() int64 { return d.copyFloor((*Dir).refusesProducers) }
-
-// copyFloor returns how many bytes the copies of segments must leave free. They are temporary and may
-// turn out not to fit, so they must not cause produce requests to be refused. On a full volume those
-// requests are refused anyway, and the copies may use as much space as replication.
-func (d *Dir) copyFloor(isFull func(*Dir) bool) int64 {
+// repairFloor returns how many bytes a repair that begins now must leave free. On a full volume produce
+// requests are refused anyway, and a repair may use as much space as replication.
+func (d *Dir) repairFloor() int64 {
 	if d == nil {
 		return 0
 	}
-	_ = d.look() // after an error, use the previous values
-	keep := reserve(d.space.total.Load())
-	if isFull(d) {
-		return keep / int64(byBroker)
+	floor := d.producersFloor() // this also updates Full
+	if d.Full() {
+		return reserve(d.space.total.Load()) / int64(byBroker)
 	}
-	return min(2*keep, (keep+d.space.free.Load())/2)
+	return floor
 }
 
 var errNoRepairRoom = fmt.Errorf("%w: too little space for the copies that a repair needs; free space for two segments", protocol.ErrKafkaStorageError)
