@@ -123,10 +123,12 @@ func (c *Client) PlanOffsetReset(ctx context.Context, r OffsetReset) (*OffsetPla
 func (c *Client) idleGroup(ctx context.Context, id string, mayBeNew bool) (_ *Group, isNew bool, _ error) {
 	g, err := c.Group(ctx, id)
 	switch {
-	case mayBeNew && (errors.Is(err, protocol.ErrGroupIDNotFound) || (err == nil && g.isMisplaced())):
+	case mayBeNew && errors.Is(err, protocol.ErrGroupIDNotFound):
 		return &Group{GroupSummary: GroupSummary{Type: ClassicGroup}}, true, nil
 	case err != nil:
 		return nil, false, err
+	case mayBeNew && g.isMisplaced():
+		return &Group{GroupSummary: GroupSummary{Type: g.Type}}, false, nil
 	case g.incomplete != nil:
 		return nil, false, about("group", id, g.incomplete)
 	case len(g.Members) > 0:

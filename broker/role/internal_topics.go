@@ -237,11 +237,11 @@ func (t *internalTopics) growthProblems() (all []problem.Problem) {
 				"restart the producers, whose open transactions are aborted at their timeouts, and this warning ends when the IDs expire",
 			len(ids), t.Config.Node.ID, protocol.TransactionStateTopic))
 	}
-	if keys := t.shares.Service().MisplacedKeys(); len(keys) > 0 {
+	for _, name := range t.shares.Service().MisplacedGroups() {
 		all = append(all, problem.New(problem.InternalTopicGrown,
-			"share groups cannot find %d position(s) of broker %d, because partitions were added to %s; "+
-				"choose where those groups read with klamm group reset-offsets --topic",
-			len(keys), t.Config.Node.ID, protocol.ShareGroupStateTopic))
+			"share group %.200q cannot find some of its earlier positions, because partitions were added to %s; "+
+				"choose where the group reads with klamm group reset-offsets --topic, and this warning ends when the topics that it has read are deleted",
+			name, protocol.ShareGroupStateTopic).OfGroup(name))
 	}
 	for _, name := range t.groups.MisplacedKeys() {
 		all = append(all, problem.New(problem.InternalTopicGrown,

@@ -29,6 +29,7 @@ func TestMistakesWithARunningNodeAreNamed(t *testing.T) {
 	n.expect(t, 1, "topic delete __consumer_offsets --dry-run", "would lose the offsets of groups")
 	n.expect(t, 1, "topic delete-records __consumer_offsets --before end --yes", "only its coordinator removes records")
 
+	// The groups are then in the wrong partitions.
 	n.expect(t, 0, "config set brokers klamm.policy.exempt.topics=__consumer_offsets")
 	n.expect(t, 0, "topic alter __consumer_offsets --partitions 53 --yes")
 	n.expect(t, 0, "group reset-offsets billing --yes"+reset)

@@ -26,7 +26,7 @@ func startNeighbours(t *testing.T, settings ...string) *neighbours {
 	w.enableAllGroups(t)
 	w.adjust = func(n *node) {
 		b := &n.Budget
-		b.GroupBytes, b.TransactionBytes, b.ShareBytes, b.ProducerStates, b.SessionPartitions = 1<<20, 16<<10, 8<<10, 6400, 40
+		b.GroupBytes, b.TransactionBytes, b.ShareBytes, b.ProducerStates, b.SessionPartitions = 1<<20, 16<<10, 64<<10, 6400, 40
 	}
 	w.restart(t)
 	n := &neighbours{world: w, modest: &application{world: w, name: "shop", patience: time.Minute}, greedy: &application{world: w, name: "job", patience: time.Minute}}
@@ -114,7 +114,7 @@ func TestFloodOfProducersSparesAModestApplication(t *testing.T) {
 
 func TestFloodOfShareSessionsSparesAModestApplication(t *testing.T) {
 	for named, setting := range map[string]string{
-		"share sessions":                   "group.share.max.share.sessions=10",
+		"share sessions":                   "group.share.max.share.sessions=20",
 		"the partitions of share sessions": "group.share.max.share.sessions=100",
 	} {
 		t.Run(named, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestFloodOfShareSessionsSparesAModestApplication(t *testing.T) {
 			n.fill(t, func(name string) error { return open(n.greedy, name) })
 			check(t, errors.Join(open(n.modest, "a"), open(n.modest, "b")))
 			if open(n.greedy, "again") == nil {
-				t.Error("the greedy group has got its session back")
+				t.Error("the greedy group has got another session")
 			}
 			want := `share group "job-share" uses the largest part of broker 1's limit for ` + named
 			if text := n.problems(t); !strings.Contains(text, want) {

@@ -13,7 +13,7 @@
 // The partition leader's side:
 //
 //	session.go        share sessions, and the share partitions that each group has loaded
-//	session_limits.go limits all share sessions together, at the expense of groups that use most of them
+//	session_limits.go limits all share sessions together
 //	fetch.go          acquires records from a session's partitions, or waits for them
 //	partition.go      a share partition: its in-flight records, its waiters and its pending write
 //	partition_run.go  loads its state, writes its changes and expires its locks

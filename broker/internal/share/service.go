@@ -2,6 +2,7 @@ package share
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -222,5 +223,12 @@ func (s *Service) prune(index int32, offset int64) {
 	}
 }
 
-// MisplacedKeys returns the share partitions whose state is stored in another partition than theirs.
-func (s *Service) MisplacedKeys() []string { return s.shards.MisplacedKeys() }
+// MisplacedGroups returns the sorted groups with state that is stored in another partition than its own.
+func (s *Service) MisplacedGroups() (groups []string) {
+	for _, text := range s.shards.MisplacedKeys() {
+		key, _ := sharestate.ParseKey(text) // the machine has formatted it
+		groups = append(groups, key.Group)
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}

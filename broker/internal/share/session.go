@@ -84,7 +84,7 @@ func (s *Service) Open(connection context.Context, groupID, member string, parti
 	}
 	old := g.sessions[member]
 	if old == nil {
-		if err := s.makeRoomLocked(s.sessions, g, 1); err != nil {
+		if err := s.sessions.admitLocked(g, 1); err != nil {
 			return nil, err
 		}
 	}
@@ -139,7 +139,7 @@ func (x *Session) updateLocked(add, forget []sharestate.Partition) error {
 	if len(add) == 0 && len(forget) == 0 {
 		return nil
 	}
-	if err := s.makeRoomLocked(s.sessionPartitions, x.group, len(add)); err != nil {
+	if err := s.sessionPartitions.admitLocked(x.group, len(add)); err != nil {
 		return err
 	}
 	entries := slices.Clone(x.entries)
@@ -166,14 +166,10 @@ func (x *Session) countPartitionsLocked(more int) {
 // Close ends the session and releases the member's records. It returns false if the session
 // had already ended.
 func (x *Session) Close() bool {
-	x.s.mu.Lock()
-	defer x.s.mu.Unlock()
-	return x.closeLocked()
-}
-
-func (x *Session) closeLocked() bool {
 	s, g := x.s, x.group
 	rules := s.settingsOf(g).Rules
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if x.ended.Swap(true) {
 		return false
 	}

@@ -1,9 +1,6 @@
 package share
 
 import (
-	"cmp"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/klamm/klamm/broker/internal/statelimit"
@@ -50,46 +47,21 @@ func (l *sessionLimit) addLocked(g *group, more int) {
 	}
 }
 
-// dominantLocked returns the family of groups that uses over half of the limit, if there is one.
-func (l *sessionLimit) dominantLocked() (_ statelimit.Family, exists bool) {
-	for family, used := range l.byFamily {
-		if used > l.most/2 {
-			return family, true
+// admitLocked returns the limit's refusal unless a group may use more of it. If one family of groups uses over half of
+// the limit, the others may exceed it by an eighth, so that their applications can restart.
+func (l *sessionLimit) admitLocked(g *group, more int) error {
+	if more <= 0 || l.used+more <= l.most {
+		return nil
+	}
+	l.reachedAt = time.Now()
+	if l.used+more-l.most <= l.most/8 {
+		for family, used := range l.byFamily {
+			if family != g.family && used > l.most/2 {
+				return nil
+			}
 		}
 	}
-	return 0, false
-}
-
-// makeRoomLocked returns the limit's refusal unless a group may use more of it. At the limit, a family of groups with
-// under a quarter takes sessions from one with over half. Kafka refuses whoever comes last, which is often an
-// application that has restarted.
-func (s *Service) makeRoomLocked(limit *sessionLimit, g *group, more int) error {
-	for more > 0 && limit.used+more > limit.most {
-		limit.reachedAt = time.Now()
-		if limit.byFamily[g.family]+more > limit.most/4 {
-			return limit.refusal
-		}
-		dominant, exists := limit.dominantLocked()
-		if !exists {
-			return limit.refusal
-		}
-		s.largestSessionLocked(dominant).closeLocked()
-		s.counters.evictions.Add(1)
-	}
-	return nil
-}
-
-// largestSessionLocked returns the session with the most partitions of a family that has sessions.
-func (s *Service) largestSessionLocked(family statelimit.Family) *Session {
-	var sessions []*Session
-	for _, g := range s.groups {
-		if g.family == family {
-			sessions = slices.AppendSeq(sessions, maps.Values(g.sessions))
-		}
-	}
-	return slices.MaxFunc(sessions, func(a, b *Session) int {
-		return cmp.Or(len(a.entries)-len(b.entries), cmp.Compare(a.group.name, b.group.name), cmp.Compare(a.member, b.member))
-	})
+	return l.refusal
 }
 
 // SessionUsage returns how much the share sessions use of the limits on their number and on their partitions.

@@ -112,7 +112,7 @@ func TestOnlyTheLatestFetchOfASessionWaits(t *testing.T) {
 	})
 }
 
-func TestFloodOfGroupsTakesNoSessionFromARunningApplication(t *testing.T) {
+func TestFloodOfGroupsLeavesARunningApplicationItsSessions(t *testing.T) {
 	for _, flood := range []struct {
 		name func(i int) string
 		// want is the result of a further session, for which the flood's names must show that they belong together.
@@ -133,6 +133,9 @@ func TestFloodOfGroupsTakesNoSessionFromARunningApplication(t *testing.T) {
 		for i := range 20 {
 			expect(nil)(s.Continue("billing", fmt.Sprint(i), 1, nil, nil))
 		}
-		expect(flood.want)(s.Open(t.Context(), "billing", "further", nil))
+		for i := range 12 {
+			expect(flood.want)(s.Open(t.Context(), "billing", fmt.Sprint("further", i), nil))
+		}
+		expect(protocol.ErrShareSessionLimitReached)(s.Open(t.Context(), "billing", "beyond the eighth", nil))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/klamm/klamm/internal/wire/problem"
 )
@@ -16,7 +17,7 @@ import (
 const censusFamilies = 8
 
 // Census has the families of names that use the most memory, the largest first. The names of a family differ only in
-// words that contain a digit, as do those that an application makes up from a counter, a time or a UUID.
+// their numbers and UUIDs, as do those that an application makes up.
 type Census []problem.User
 
 // TakeCensus adds up the bytes of named objects.
@@ -54,20 +55,32 @@ func merge(users iter.Seq[problem.User]) Census {
 	return slices.Clone(all[:min(len(all), censusFamilies)])
 }
 
-// Family identifies the names that differ only in their generated words.
+// Family identifies the names that differ only in their generated parts.
 type Family uint64
 
-// FamilyOf hashes the words of a name. A run of words that contain a digit counts as one placeholder.
+// FamilyOf hashes a name, in which each run of generated parts counts as one placeholder. Those are its numbers, and
+// its hexadecimal words of at least four characters, which is the shortest word of a UUID.
 func FamilyOf(name string) Family {
-	hash, wasGenerated := fnv.New64a(), false
-	for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
-		isGenerated := strings.ContainsFunc(word, unicode.IsDigit)
-		if !isGenerated {
-			hash.Write([]byte(word))
-		} else if !wasGenerated {
-			hash.Write([]byte("*"))
+	shape := make([]byte, 0, 64)
+	addPlaceholder := func() {
+		if len(shape) == 0 || shape[len(shape)-1] != '*' {
+			shape = append(shape, '*')
 		}
-		wasGenerated = isGenerated
 	}
+	for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
+		if len(word) >= 4 && strings.Trim(word, "0123456789abcdefABCDEF") == "" {
+			addPlaceholder()
+			continue
+		}
+		for _, r := range word {
+			if unicode.IsDigit(r) {
+				addPlaceholder()
+			} else {
+				shape = utf8.AppendRune(shape, r)
+			}
+		}
+	}
+	hash := fnv.New64a()
+	hash.Write(shape)
 	return Family(hash.Sum64())
 }
