@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/clustertest"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 )
