@@ -267,6 +267,9 @@ func (l *load) create(name string, partitions int32) {
 	}
 	if l.w.compacted(name) {
 		config("cleanup.policy", "compact")
+	} else if name == protocol.OffsetsTopic {
+		// The topic must have the policy compact. The checks of this run expect all of its records.
+		config("min.compaction.lag.ms", ms(24*time.Hour))
 	}
 	if protected(name) {
 		config("min.insync.replicas", "2")

@@ -203,6 +203,7 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 			c.w.failf("node %d has nothing of %s-%d at offset %d, below its high watermark %d: %v", l.n.id, topic.Name, partition, from, highWatermark, err)
 			return
 		}
+		before := from
 		c.each(records, func(offset int64, value string) {
 			if from <= offset && offset < highWatermark {
 				c.is(k, topic.Name, offset, value)
@@ -215,6 +216,10 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 				c.w.backups.noteBatches(k, all)
 			}
 			from = max(from, all[len(all)-1].NextOffset())
+		}
+		if from == before {
+			c.w.failf("node %d returns batches of %s-%d without a record at offset %d", l.n.id, topic.Name, partition, from)
+			return
 		}
 	}
 }
