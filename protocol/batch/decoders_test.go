@@ -116,6 +116,7 @@ func FuzzSnappyBlock(f *testing.F) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, size := range []int{5, 300, 4000} {
 		f.Add(snappy.Encode(nil, mixedText(rng, size)))
+		//lint:ignore SA1019 A producer can still send S2's extensions, which the decoder must refuse.
 		f.Add(s2.Encode(nil, mixedText(rng, size)))
 	}
 	f.Fuzz(func(t *testing.T, block []byte) {
