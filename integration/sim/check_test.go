@@ -95,6 +95,11 @@ func (w *world) compacted(topic string) bool {
 	return w.mix.transactions && (transactional(topic) || topic == tableTopic) && !w.tiered(topic)
 }
 
+// hasPolicyCompact also includes __consumer_offsets in the runs whose cleaner never reaches its records.
+func (w *world) hasPolicyCompact(topic string) bool {
+	return w.compacted(topic) || topic == protocol.OffsetsTopic
+}
+
 // safeForClients reports whether a topic is safe and has idempotent producers.
 func safeForClients(topic string) bool { return strings.HasPrefix(topic, "safe") }
 

@@ -150,5 +150,5 @@ func (c *checks) begins(l *life, topic *metadata.Topic, p *metadata.Partition, l
 // isGapUndecided reports whether a read must be retried. After a start, that is so until a follower has asked its leader
 // about a gap that it has copied from a compacted log.
 func (c *checks) isGapUndecided(l *life, topic *metadata.Topic, p *metadata.Partition, err error) bool {
-	return err != nil && c.w.compacted(topic.Name) && l.n.id != p.Leader && strings.Contains(err.Error(), "are being checked")
+	return err != nil && c.w.hasPolicyCompact(topic.Name) && l.n.id != p.Leader && strings.Contains(err.Error(), "are being checked")
 }

@@ -159,7 +159,7 @@ func (c *checks) agrees(l *life, topic *metadata.Topic, r *replica.Partition, hi
 	p, _ := topic.Partition(partition)
 	isOutOfSync := !slices.Contains(p.ISR, l.n.id) && !slices.Contains(p.ELR, l.n.id)
 	// A compacted replica that a reassignment adds starts over if it may have missed tombstones.
-	if c.w.compacted(topic.Name) && slices.Contains(p.AddingReplicas, l.n.id) && isOutOfSync {
+	if c.w.hasPolicyCompact(topic.Name) && slices.Contains(p.AddingReplicas, l.n.id) && isOutOfSync {
 		from = min(from, highWatermark)
 	}
 	// A follower that has fallen behind the local log of a tiered leader empties its log, and then continues after the
