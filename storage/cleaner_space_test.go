@@ -147,3 +147,31 @@ func TestSmallLogIsCleanedOnANearlyFullVolume(t *testing.T) {
 		t.Errorf("after %d passes, the log has %d bytes", passes, c.Size())
 	}
 }
+
+func TestTimestampsDoNotDecideWhetherAPassIsEarly(t *testing.T) {
+	c := newLogWithDefaultSegments(t, func(cfg *CompactionConfig) { cfg.MinDirtyRatio = 0.5 })
+	c.configure(func(cfg *LogConfig) { cfg.SegmentMs = time.Hour.Milliseconds() })
+	c.setVolume(4_750_000)
+	for _, step := range []struct {
+		wait, timestampAge time.Duration
+		isEarly            bool
+	}{{0, 30 * 24 * time.Hour, true}, {time.Hour, -time.Hour, false}} {
+		c.wait(step.wait)
+		c.segments[0].FirstTimestamp = c.now().Add(-step.timestampAge).UnixMilli()
+		if d, err := c.dirtiness(c.LEO()); err != nil || !d.due || d.isEarly != step.isEarly {
+			t.Errorf("%+v: got %+v, %v", step, d, err)
+		}
+	}
+}
+
+func TestPassForTombstonesLeavesRoomForProducers(t *testing.T) {
+	c := newLogWithDefaultSegments(t, func(*CompactionConfig) {})
+	c.setVolume(7 << 20)
+	c.cleanDue()
+	c.wait(time.Hour)
+	c.PermitRemoval(c.LEO(), c.now())
+	c.setVolume(900 << 10)
+	if d, err := c.dirtiness(c.LEO()); err != nil || !d.due || !d.isEarly {
+		t.Errorf("got %+v, %v", d, err)
+	}
+}

@@ -74,7 +74,7 @@ func (l *Log) clean(ctx context.Context, highWatermark func() int64, r cleaner.R
 	if err := cmp.Or(c.checkLocked(), err); err != nil {
 		l.compaction.markers = markerExpiry{}
 		if errors.Is(err, errNoEarlyRoom) { // the log is not uncleanable, and its ordinary pass must not be delayed
-			l.compaction.tooLittleSpace = free
+			l.compaction.tooLittleSpace, l.compaction.misfitAt = free, l.now()
 			return result, false, nil
 		}
 		return result, false, err

@@ -55,6 +55,8 @@ type compaction struct {
 	permit, usedPermit cleaner.Permit
 	// tooLittleSpace is the volume's free space with which the last early pass did not fit, or 0.
 	tooLittleSpace int64
+	// misfitAt is the time of that pass.
+	misfitAt time.Time
 	// notBefore delays passes that the dirty ratio does not justify.
 	notBefore time.Time
 	// truncations counts those that reached a closed segment.
@@ -143,7 +145,7 @@ type dirtiness struct {
 	future *FutureTimestamp
 	// due is set if a pass up to end should run.
 	due bool
-	// isEarly is set if only a lack of space causes the pass, and producers are still admitted.
+	// isEarly is set if a lack of space may be all that causes the pass, and producers are still admitted.
 	isEarly bool
 }
 
@@ -177,6 +179,8 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	d, err := l.dirtySectionLocked(stable, now)
 	isDirty := d.dirtyBytes > 0 && (d.ratio() > cfg.MinDirtyRatio || d.overdue > 0)
 	mayFreeSpace := isDirty || l.isWorthCleaningEarly(d.dirtyBytes, d.cleanBytes)
+	// The passes of the last three cases may only follow up on an early one.
+	isTight := l.owner.tight() && !l.owner.refusesProducers()
 	switch {
 	case err != nil:
 	case isDirty && (d.overdue > 0 || !l.wasRolledEarlyLocked(d, now)):
@@ -185,27 +189,30 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 		d.due = true
 	case mayFreeSpace && l.mayFitEarlyLocked():
 		d.due, d.isEarly = true, true
+	case isTight && !l.mayFitEarlyLocked() && now.Sub(c.misfitAt) < maxCleanRetry:
 	case d.dirtyBytes > 0 && c.unfinished > d.firstDirty:
-		d.end, d.due = min(d.end, c.unfinished), true
+		d.end, d.due, d.isEarly = min(d.end, c.unfinished), true, isTight
 	case now.Before(c.notBefore):
 	case c.wanted > d.firstDirty && c.wanted <= d.end:
 		// Going further would make the other replicas catch up in turn.
-		d.end, d.due = c.wanted, true
+		d.end, d.due, d.isEarly = c.wanted, true, isTight
 	case c.permit != c.usedPermit:
-		d.end, d.due = d.firstDirty, true
+		d.end, d.due, d.isEarly = d.firstDirty, true, isTight
 	}
 	d.due = d.due && !l.postponesCleaningLocked()
 	return d, err
 }
 
 // wasRolledEarlyLocked reports whether the dirty section of a log on a tight volume is so small and young that it
-// would still be the active segment with enough space. Unlike a flag, that is also known after a restart.
+// would still be the active segment with enough space. Unlike a flag, that also covers a restart. The age does not
+// come from the records, whose timestamps can be anything.
 func (l *Log) wasRolledEarlyLocked(d dirtiness, now time.Time) bool {
 	if !l.owner.tight() || d.dirtyBytes >= int64(l.cfg.SegmentBytes)/16*15 {
 		return false
 	}
-	first, err := l.firstTimestampLocked(l.segments[max(l.segmentIndexLocked(d.firstDirty), 0)])
-	return err == nil && now.UnixMilli()-first < l.cfg.SegmentMs-l.cfg.SegmentJitterMs // the pass reports an error
+	first := l.segments[max(l.segmentIndexLocked(d.firstDirty), 0)]
+	_, rollMs := l.rollAtLocked()
+	return now.Sub(first.Created).Milliseconds() < rollMs
 }
 
 // mayFitEarlyLocked is false from an early pass that did not fit until the volume has a quarter more free space.
