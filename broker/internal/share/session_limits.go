@@ -19,6 +19,9 @@ type sessionLimit struct {
 	used      int
 	byFamily  map[statelimit.Family]int // has no zeros
 	reachedAt time.Time
+	// dominant is the family beside which others last exceeded the limit, and dominantUsed is what it used then.
+	dominant     statelimit.Family
+	dominantUsed int
 }
 
 func newSessionLimits(cfg Config) (sessions, partitions *sessionLimit) {
@@ -48,17 +51,23 @@ func (l *sessionLimit) addLocked(g *group, more int) {
 }
 
 // admitLocked returns the limit's refusal unless a group may use more of it. If one family of groups uses over half of
-// the limit, the others may exceed it by an eighth, so that their applications can restart.
+// the limit, the others may exceed it by an eighth, so that their applications can restart. That family can
+// then still get back what it had.
 func (l *sessionLimit) admitLocked(g *group, more int) error {
 	if more <= 0 || l.used+more <= l.most {
 		return nil
 	}
 	l.reachedAt = time.Now()
-	if l.used+more-l.most <= l.most/8 {
-		for family, used := range l.byFamily {
-			if family != g.family && used > l.most/2 {
-				return nil
-			}
+	if l.used+more-l.most > l.most/8 {
+		return l.refusal
+	}
+	if g.family == l.dominant && l.byFamily[g.family]+more <= l.dominantUsed {
+		return nil
+	}
+	for family, used := range l.byFamily {
+		if family != g.family && used > l.most/2 {
+			l.dominant, l.dominantUsed = family, used
+			return nil
 		}
 	}
 	return l.refusal

@@ -139,3 +139,21 @@ func TestFloodOfGroupsLeavesARunningApplicationItsSessions(t *testing.T) {
 		expect(protocol.ErrShareSessionLimitReached)(s.Open(t.Context(), "billing", "beyond the eighth", nil))
 	}
 }
+
+func TestLargestApplicationRestartsAfterOthersHaveExceededTheLimit(t *testing.T) {
+	s, expect := New(Config{Share: config.Share{MaxSessions: 80}, Static: config.FromMap(nil)}, zerolog.Nop()), expecter(t)
+	var sessions []*Session
+	for i := range 70 {
+		sessions = append(sessions, expect(nil)(s.Open(t.Context(), "orders", fmt.Sprint(i), nil)))
+	}
+	for i := range 20 {
+		expect(nil)(s.Open(t.Context(), "billing", fmt.Sprint(i), nil))
+	}
+	for _, x := range sessions {
+		x.Close()
+	}
+	for i := range 70 {
+		expect(nil)(s.Open(t.Context(), "orders", fmt.Sprint(i), nil))
+	}
+	expect(protocol.ErrShareSessionLimitReached)(s.Open(t.Context(), "orders", "further", nil))
+}
