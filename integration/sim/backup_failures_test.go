@@ -130,7 +130,7 @@ func (s backupScript) loseRecords(atomic bool) *point.Point {
 	}
 	s.stop(follower, "clean")
 	s.write("lost1 lost2")
-	last := s.awaitPoint(atomic)
+	complete := s.awaitPoint(atomic)
 	s.stop(leader, "clean")
 	follower.start()
 	for i := 0; i < 100 && s.leading() != follower; i++ {
@@ -142,7 +142,15 @@ func (s backupScript) loseRecords(atomic bool) *point.Point {
 	s.await("the replicas are in sync", func() bool { _, p := s.partition(); return len(p.ISR) == 2 })
 	s.awaitPoint(atomic)
 	s.require(len(s.backups.newest.Holds) == 1, "the holds after a loss of records are %v", s.backups.newest.Holds)
-	return last
+	// The leader may take further points while it stops, and the hold names the last one.
+	heldMs, topicID := s.backups.newest.Holds[0].PointMs, s.key().topic.String()
+	for id, held := range s.backups.points {
+		if id.TimeMs == heldMs && held.Partition(topicID, 0).End == complete.Partition(topicID, 0).End {
+			return held
+		}
+	}
+	s.require(false, "the held point of %d is gone, or lacks records of the point %s", heldMs, complete.ID)
+	return nil
 }
 
 func TestBackupHoldsLostRecords(t *testing.T) {
