@@ -18,6 +18,8 @@ type quorum struct {
 	heard   map[protocol.NodeID]map[protocol.NodeID]time.Time
 	patient map[protocol.NodeID]time.Time // when it stands for election
 	taking  map[*memlog.Member]bool       // an Append is on its way
+	// slowCommitEnd is when the latest commit that the test has delayed can proceed.
+	slowCommitEnd time.Time
 }
 
 // entry is what was applied at an index.
@@ -144,6 +146,7 @@ func (w *world) collectProposals() {
 		// A slow commit makes brokers reconnect, and a new connection waits for a long round of turns.
 		if w.rng.IntN(50) == 0 && w.net.servers == nil {
 			d = w.between(time.Millisecond, 2*time.Second)
+			w.slowCommitEnd = time.Now().Add(d)
 		}
 		w.after(d, "", func() {
 			delete(w.taking, l.member)

@@ -159,6 +159,7 @@ func (r *remedies) checkHandovers() {
 }
 
 // checkSecondCopies is the second priority: no hold leaves a partition with one copy beside a follower that keeps up.
+// A follower can join only through a commit, so the time begins anew after a commit that the test has delayed.
 func (r *remedies) checkSecondCopies() {
 	const joiningTime = 2 * time.Second
 	for topic := range r.check.newestImage().Topics() {
@@ -168,7 +169,7 @@ func (r *remedies) checkSecondCopies() {
 				delete(r.caughtUpSince, k)
 			} else if since, isKnown := r.caughtUpSince[k]; !isKnown {
 				r.caughtUpSince[k] = time.Now()
-			} else if time.Since(since) > joiningTime {
+			} else if time.Since(since) > joiningTime && time.Since(r.slowCommitEnd) > joiningTime {
 				r.failf("invariant 31: %s-%d has no second copy %v after the last fault: %s", topic.Name, p.ID, time.Since(r.calmSince()), brief(p))
 			}
 		}
