@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/metadata"
 	"github.com/klamm/klamm/metadata/snapshot"
@@ -28,8 +29,14 @@ type SnapshotPace struct {
 	Age time.Duration
 	// Trim is the interval between the log's retention checks.
 	Trim time.Duration
-	// Report, if set, gets the error of each failed snapshot, and nil once no snapshot is due.
-	Report func(error)
+	// Tasks, if set, learns of snapshots that fail.
+	Tasks *failure.Board
+}
+
+var snapshotTask = failure.Task{
+	Work:     "take a snapshot of the metadata, so the metadata log grows",
+	Step:     "if a controller is active, check the space and the permissions of the metadata log's directory",
+	Patience: time.Minute,
 }
 
 // behind returns the size of the batches that no snapshot covers.
@@ -81,7 +88,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 		}
 		isDue := pace.due(r.behind(), newest.Size, time.Since(newest.Modified))
 		if !isDue {
-			pace.report(nil)
+			pace.Tasks.Report(snapshotTask, nil)
 		}
 		if !ready || !isDue {
 			age.Reset(pace.wait(newest.Modified))
@@ -91,7 +98,7 @@ func (r *Replayer) RunSnapshots(ctx context.Context, pace SnapshotPace) error {
 		resumedAt = r.maybeTakeResumePoint(resumedAt)
 		behind, covered := r.behind(), r.covered.Load()
 		err := pace.Take(ctx)
-		pace.report(err)
+		pace.Tasks.Report(snapshotTask, err)
 		if err != nil {
 			if ctx.Err() != nil {
 				return nil
@@ -126,12 +133,6 @@ func (r *Replayer) maybeTakeResumePoint(previous int64) int64 {
 		return previous
 	}
 	return end
-}
-
-func (p SnapshotPace) report(err error) {
-	if p.Report != nil {
-		p.Report(err)
-	}
 }
 
 // due reports whether a snapshot is due, given the uncovered bytes and the size and age of the newest one.

@@ -128,9 +128,9 @@ func TestSnapshotIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &paced{world: newWorld(t), began: time.Now(), fail: ErrBehind}
 		var tasks failure.Board
-		p.run(t, SnapshotPace{Bytes: 1, Age: time.Hour, Report: func(err error) { tasks.Report(failure.Task{}, err) }})
+		p.run(t, SnapshotPace{Bytes: 1, Age: time.Hour, Tasks: &tasks})
 		p.record(t)
-		time.Sleep(2 * time.Second)
+		time.Sleep(snapshotTask.Patience + 2*time.Second)
 		if len(tasks.Stalls()) != 1 {
 			t.Error("the failure has not been reported")
 		}
@@ -140,7 +140,7 @@ func TestSnapshotIsTriedAgain(t *testing.T) {
 		p.record(t) // no immediate retry, or each record of an open transaction would trigger one
 		p.want(t)
 		time.Sleep(time.Minute)
-		p.want(t, snapshotRetry)
+		p.want(t, snapshotTask.Patience+snapshotRetry)
 		if len(tasks.Stalls()) != 0 {
 			t.Error("the success has not been reported")
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/klamm/klamm/internal/base/failure"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/metadata/follower"
 	"github.com/klamm/klamm/metadata/replay"
@@ -75,16 +74,9 @@ func followerConfig(n *host.Node, connect host.Connect) follower.Config {
 }
 
 func snapshotPace(n *host.Node, take func(context.Context) error) replay.SnapshotPace {
-	pace := replay.SnapshotPace{Take: take, Age: n.Config.Metadata.SnapshotInterval, Trim: time.Minute}
-	pace.Report = func(err error) { n.Tasks.Report(snapshotTask, err) }
+	pace := replay.SnapshotPace{Take: take, Age: n.Config.Metadata.SnapshotInterval, Trim: time.Minute, Tasks: &n.Tasks}
 	if _, set := n.Config.Static["metadata.log.max.record.bytes.between.snapshots"]; set {
 		pace.Bytes = n.Config.Metadata.SnapshotBytes
 	}
 	return pace
-}
-
-var snapshotTask = failure.Task{
-	Work:     "take a snapshot of the metadata, so the metadata log grows",
-	Step:     "if a controller is active, " + host.CheckMetadataDir,
-	Patience: time.Minute,
 }
