@@ -179,28 +179,35 @@ func (l *Log) dirtiness(highWatermark int64) (dirtiness, error) {
 	d, err := l.dirtySectionLocked(stable, now)
 	isDirty := d.dirtyBytes > 0 && (d.ratio() > cfg.MinDirtyRatio || d.overdue > 0)
 	mayFreeSpace := isDirty || l.isWorthCleaningEarly(d.dirtyBytes, d.cleanBytes)
-	// The passes of the last three cases may only follow up on an early one.
-	isTight := l.owner.tight() && !l.owner.refusesProducers()
 	switch {
 	case err != nil:
-	case isDirty && (d.overdue > 0 || !l.wasRolledEarlyLocked(d, now)):
-		d.due = true
-	case mayFreeSpace && l.owner.refusesProducers():
+	case isDirty && (d.overdue > 0 || !l.wasRolledEarlyLocked(d, now)), mayFreeSpace && l.owner.refusesProducers():
 		d.due = true
 	case mayFreeSpace && l.mayFitEarlyLocked():
 		d.due, d.isEarly = true, true
-	case isTight && !l.mayFitEarlyLocked() && now.Sub(c.misfitAt) < maxCleanRetry:
-	case d.dirtyBytes > 0 && c.unfinished > d.firstDirty:
-		d.end, d.due, d.isEarly = min(d.end, c.unfinished), true, isTight
-	case now.Before(c.notBefore):
-	case c.wanted > d.firstDirty && c.wanted <= d.end:
-		// Going further would make the other replicas catch up in turn.
-		d.end, d.due, d.isEarly = c.wanted, true, isTight
-	case c.permit != c.usedPermit:
-		d.end, d.due, d.isEarly = d.firstDirty, true, isTight
+	default:
+		// On a tight volume, such a pass may only follow up on an early one.
+		isTight := l.owner.tight() && !l.owner.refusesProducers()
+		awaitsSpace := isTight && !l.mayFitEarlyLocked() && now.Sub(c.misfitAt) < maxCleanRetry
+		if end, isDue := c.followUp(d, now); isDue && !awaitsSpace {
+			d.end, d.due, d.isEarly = end, true, isTight
+		}
 	}
 	d.due = d.due && !l.postponesCleaningLocked()
 	return d, err
+}
+
+// followUp reports whether an unfinished pass, another replica or a new permit asks for a pass, and where that ends.
+func (c *compaction) followUp(d dirtiness, now time.Time) (end int64, isDue bool) {
+	switch {
+	case d.dirtyBytes > 0 && c.unfinished > d.firstDirty:
+		return min(d.end, c.unfinished), true
+	case now.Before(c.notBefore):
+		return 0, false
+	case c.wanted > d.firstDirty && c.wanted <= d.end:
+		return c.wanted, true // Going further would make the other replicas catch up in turn.
+	}
+	return d.firstDirty, c.permit != c.usedPermit
 }
 
 // wasRolledEarlyLocked reports whether the dirty section of a log on a tight volume is so small and young that it

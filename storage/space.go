@@ -96,9 +96,10 @@ func (d *Dir) Full() bool {
 	if d == nil {
 		return false
 	}
-	at := d.space.exhausted.Load()
-	return d.space.full.Load() || (at != nil && time.Since(*at) < exhaustedFor)
+	return d.space.full.Load() || isRecentFailure(d.space.exhausted.Load())
 }
+
+func isRecentFailure(at *time.Time) bool { return at != nil && time.Since(*at) < exhaustedFor }
 
 // look reads the volume's size and free space from the file system. If that fails, the previous
 // values stay.
@@ -176,12 +177,11 @@ func (d *Dir) refusesProducers() bool {
 	if d == nil {
 		return false
 	}
-	isRecent := func(at *time.Time) bool { return at != nil && time.Since(*at) < exhaustedFor }
 	total, free := d.space.total.Load(), d.space.free.Load()
 	if total > 0 && free <= reserve(total) {
 		return true
 	}
-	return isRecent(d.space.exhausted.Load()) || (d.space.full.Load() && isRecent(d.space.producerRefused.Load()))
+	return isRecentFailure(d.space.exhausted.Load()) || (d.space.full.Load() && isRecentFailure(d.space.producerRefused.Load()))
 }
 
 // nearlyFull reports whether producers have less than twice the reserve left.
