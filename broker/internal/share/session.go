@@ -35,9 +35,8 @@ type group struct {
 	letterMemory *semaphore.Weighted
 
 	// Service.mu guards the rest.
-	sessionPartitions int
-	sessions          map[string]*Session
-	partitions        map[sharestate.Partition]*partition
+	sessions   map[string]*Session
+	partitions map[sharestate.Partition]*partition
 }
 
 // Session is a member's share session with this broker. Its requests may overlap.
@@ -153,14 +152,9 @@ func (x *Session) updateLocked(add, forget []sharestate.Partition) error {
 		delete(x.index, id)
 	}
 	entries = slices.DeleteFunc(entries, func(e *sessionEntry) bool { return x.index[e.id] == nil })
-	x.countPartitionsLocked(len(entries) - len(x.entries))
+	x.s.sessionPartitions.addLocked(x.group, len(entries)-len(x.entries))
 	x.entries = entries
 	return nil
-}
-
-func (x *Session) countPartitionsLocked(more int) {
-	x.s.sessionPartitions.addLocked(x.group, more)
-	x.group.sessionPartitions += more
 }
 
 // Close ends the session and releases the member's records. It returns false if the session
@@ -193,7 +187,7 @@ func (x *Session) removeLocked() {
 	x.replaceFetchLocked(nil)
 	delete(x.group.sessions, x.member)
 	x.s.sessions.addLocked(x.group, -1)
-	x.countPartitionsLocked(-len(x.entries))
+	x.s.sessionPartitions.addLocked(x.group, -len(x.entries))
 }
 
 // replaceFetchLocked lets only one fetch of the session wait. Each holds memory for all of the

@@ -35,11 +35,18 @@ func newSessionLimits(cfg Config) (sessions, partitions *sessionLimit) {
 	partitions = &sessionLimit{
 		most:     cfg.SessionPartitions,
 		byFamily: make(map[statelimit.Family]int),
-		ofGroup:  func(g *group) int { return g.sessionPartitions },
+		ofGroup:  (*group).sessionPartitionsLocked,
 		refusal: protocol.Errorf(protocol.ErrShareSessionLimitReached,
 			"The share sessions of the broker are limited to %d partitions; give it more memory.", cfg.SessionPartitions),
 	}
 	return sessions, partitions
+}
+
+func (g *group) sessionPartitionsLocked() (count int) {
+	for _, session := range g.sessions {
+		count += len(session.entries)
+	}
+	return count
 }
 
 // addLocked records that a group uses more of the limit, or less if more is negative.
