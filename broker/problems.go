@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/klamm/klamm/internal/request/calls"
 	"github.com/klamm/klamm/internal/wire/liveness"
 	"github.com/klamm/klamm/internal/wire/problem"
@@ -35,29 +33,26 @@ func (b *Broker) withProblems(describeCluster server.API, cfg APIConfig) server.
 		if len(question.Controllers) > 0 && cfg.ControllerProblems != nil {
 			return problem.Report{Broker: int32(b.cfg.NodeID), Problems: cfg.ControllerProblems(ctx, question.Controllers)}, nil
 		}
-		problems := slices.DeleteFunc(cfg.Problems(), func(p problem.Problem) bool {
-			return p.TransactionalID != "" && !req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId, p.TransactionalID)
-		})
-		return b.problemReport(cfg, question, problems, calls.SubjectFilter(req)), nil
+		return b.problemReport(cfg, req, question), nil
 	}
 	return calls.Extend(describeCluster, calls.HandleLater(problem.Call, serve))
 }
 
-func (b *Broker) problemReport(cfg APIConfig, question problem.Question, problems []problem.Problem, mayDescribe func(topic, group string) bool) problem.Report {
-	id := int32(b.cfg.NodeID)
-	report := problem.Report{Broker: id, Problems: problem.Summarize(id, problems, mayDescribe), Delays: b.Delays()}
+func (b *Broker) problemReport(cfg APIConfig, req *server.Request, question problem.Question) problem.Report {
+	id, mayDescribe := int32(b.cfg.NodeID), calls.TopicFilter(req)
+	report := problem.Report{Broker: id, Problems: problem.Summarize(id, cfg.Problems(), calls.ProblemFilter(req)), Delays: b.Delays()}
 	if question.Voters && cfg.Voters != nil {
 		report.Voters = protocol.Int32s(cfg.Voters())
 	}
 	report.Evicted = b.Verdict().Evicted
 	if question.Backlogs {
-		report.Backlogs = slices.DeleteFunc(b.backlogs(time.Now()), func(b liveness.Backlog) bool { return !mayDescribe(b.Topic, "") })
+		report.Backlogs = slices.DeleteFunc(b.backlogs(time.Now()), func(b liveness.Backlog) bool { return !mayDescribe(b.Topic) })
 	}
 	if cfg.Backup != nil {
 		report.Backup = cfg.Backup()
 	}
 	for topic := range b.Image().Topics() {
-		if !mayDescribe(topic.Name, "") {
+		if !mayDescribe(topic.Name) {
 			report.HiddenTopics++
 			report.HiddenImpaired += countImpaired(topic)
 		}

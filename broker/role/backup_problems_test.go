@@ -26,7 +26,7 @@ func expectProblem(t *testing.T, got []problem.Problem, kind problem.Kind, text 
 	if len(got) != 1 || got[0].Kind != kind || !strings.Contains(got[0].Message, text) {
 		t.Fatalf("got %+v, want the kind %q with %q", got, kind, text)
 	}
-	if hidden := problem.Summarize(1, got, func(_, _ string) bool { return false }); len(hidden) != 1 || strings.Contains(hidden[0].Message, "orders") {
+	if hidden := problem.Summarize(1, got, func(problem.Problem) bool { return false }); len(hidden) != 1 || strings.Contains(hidden[0].Message, "orders") {
 		t.Errorf("a principal that may describe no topic gets %+v", hidden)
 	}
 }

@@ -15,15 +15,16 @@ import (
 )
 
 func (s *services) serveRemoteReport(_ context.Context, req *server.Request, _ wire.Empty) (remotereport.Report, error) {
-	return *s.remoteReport(req.Body.(*kmsg.DescribeLogDirsRequest).Topics, calls.SubjectFilter(req)), nil
+	return *s.remoteReport(req), nil
 }
 
-// remoteReport describes the requested topics, or all for nil.
-func (s *services) remoteReport(requested []kmsg.DescribeLogDirsRequestTopic, mayDescribe func(topic, group string) bool) *remotereport.Report {
+// remoteReport describes the topics of a DescribeLogDirs request, or all topics if its list is null.
+func (s *services) remoteReport(req *server.Request) *remotereport.Report {
+	requested, mayDescribe := req.Body.(*kmsg.DescribeLogDirsRequest).Topics, calls.TopicFilter(req)
 	img, state, id := s.broker.Image(), s.tierState(), int32(s.Config.Node.ID)
 	backup := s.backupState()
 	problems := slices.Concat(state.problems(), backup.problems(), s.restoreProblems())
-	report := &remotereport.Report{Broker: id, URL: state.url, Problems: problem.Summarize(id, problems, mayDescribe), Backup: backup.report()}
+	report := &remotereport.Report{Broker: id, URL: state.url, Problems: problem.Summarize(id, problems, calls.ProblemFilter(req)), Backup: backup.report()}
 	store, active := img.RemoteStore()
 	if !active {
 		return report
@@ -33,11 +34,11 @@ func (s *services) remoteReport(requested []kmsg.DescribeLogDirsRequestTopic, ma
 	for _, t := range requested {
 		named[t.Topic] = true
 	}
-	report.Restores = s.describeRestores(img, func(topic string) bool { return (requested == nil || named[topic]) && mayDescribe(topic, "") })
+	report.Restores = s.describeRestores(img, func(topic string) bool { return (requested == nil || named[topic]) && mayDescribe(topic) })
 	for topic := range img.Topics() {
 		switch {
 		case requested != nil && !named[topic.Name], !s.configs.topic(img, topic.Name).Log.Tiered:
-		case !mayDescribe(topic.Name, ""):
+		case !mayDescribe(topic.Name):
 			report.HiddenTopics++
 		default:
 			t := remotereport.Topic{Name: topic.Name, ID: topic.ID.String()}

@@ -17,6 +17,7 @@ import (
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/internal/request/refusal"
 	"github.com/klamm/klamm/internal/wire"
+	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/server"
 )
@@ -186,5 +187,14 @@ func SubjectFilter(req *server.Request) func(topic, group string) bool {
 	mayDescribe := TopicFilter(req)
 	return func(topic, group string) bool {
 		return (topic == "" || mayDescribe(topic)) && (group == "" || req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeGroup, group))
+	}
+}
+
+// ProblemFilter returns a function that reports whether the client may describe all that a problem names.
+func ProblemFilter(req *server.Request) func(problem.Problem) bool {
+	mayDescribe := SubjectFilter(req)
+	return func(p problem.Problem) bool {
+		return mayDescribe(p.Topic, p.Group) &&
+			(p.TransactionalID == "" || req.Allows(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId, p.TransactionalID))
 	}
 }

@@ -51,12 +51,12 @@ type Backup struct {
 
 // Summarize returns a broker's problems as a principal may see them. Those about hidden
 // topics or groups, and those beyond MaxPerKind, are only counted.
-func Summarize(broker int32, all []Problem, mayDescribe func(topic, group string) bool) []Problem {
+func Summarize(broker int32, all []Problem, mayDescribe func(Problem) bool) []Problem {
 	var listed []Problem
 	shown, hidden, more := map[Kind]int{}, map[Kind]int{}, map[Kind]int{}
 	for _, p := range all {
 		switch {
-		case !mayDescribe(p.Topic, p.Group):
+		case !mayDescribe(p):
 			hidden[p.Kind]++
 		case shown[p.Kind] == MaxPerKind:
 			more[p.Kind]++
@@ -70,7 +70,7 @@ func Summarize(broker int32, all []Problem, mayDescribe func(topic, group string
 			listed = append(listed, New(kind, "broker %d has %d more of the kind %s", broker, n, kind).OnNode(broker))
 		}
 		if n := hidden[kind]; n > 0 {
-			listed = append(listed, New(kind, "broker %d has %d of the kind %s in groups or topics that this principal may not describe", broker, n, kind).OnNode(broker))
+			listed = append(listed, New(kind, "broker %d has %d of the kind %s in resources that this principal may not describe", broker, n, kind).OnNode(broker))
 		}
 	}
 	return listed
