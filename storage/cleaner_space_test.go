@@ -148,16 +148,22 @@ func TestSmallLogIsCleanedOnANearlyFullVolume(t *testing.T) {
 	}
 }
 
-func TestTimestampsDoNotDecideWhetherAPassIsEarly(t *testing.T) {
-	c := newLogWithDefaultSegments(t, func(cfg *CompactionConfig) { cfg.MinDirtyRatio = 0.5 })
-	c.configure(func(cfg *LogConfig) { cfg.SegmentMs = time.Hour.Milliseconds() })
-	c.setVolume(4_750_000)
+func TestPassIsEarlyOnlyIfNeitherClockExplainsTheRoll(t *testing.T) {
+	const month = 30 * 24 * time.Hour
 	for _, step := range []struct {
-		wait, timestampAge time.Duration
-		isEarly            bool
-	}{{0, 30 * 24 * time.Hour, true}, {time.Hour, -time.Hour, false}} {
+		wait, firstAge, lastAge time.Duration // the ages are those of the timestamps
+		isEarly                 bool
+	}{
+		{0, month, month, true},
+		{0, month, month - 2*time.Hour, false},
+		{time.Hour, -time.Hour, -time.Hour, false},
+	} {
+		c := newLogWithDefaultSegments(t, func(cfg *CompactionConfig) { cfg.MinDirtyRatio = 0.5 })
+		c.configure(func(cfg *LogConfig) { cfg.SegmentMs = time.Hour.Milliseconds() })
+		c.setVolume(4_750_000)
 		c.wait(step.wait)
-		c.segments[0].FirstTimestamp = c.now().Add(-step.timestampAge).UnixMilli()
+		c.segments[0].FirstTimestamp = c.now().Add(-step.firstAge).UnixMilli()
+		c.segments[0].MaxTimestamp = c.now().Add(-step.lastAge).UnixMilli()
 		if d, err := c.dirtiness(c.LEO()); err != nil || !d.due || d.isEarly != step.isEarly {
 			t.Errorf("%+v: got %+v, %v", step, d, err)
 		}

@@ -3,6 +3,7 @@ package storage
 import (
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/saturate"
@@ -211,15 +212,16 @@ func (c *compaction) followUp(d dirtiness, now time.Time) (end int64, isDue bool
 }
 
 // wasRolledEarlyLocked reports whether the dirty section of a log on a tight volume is so small and young that it
-// would still be the active segment with enough space. Unlike a flag, that also covers a restart. The age does not
-// come from the records, whose timestamps can be anything.
+// would still be the active segment with enough space. Unlike a flag, that also covers a restart. A roll by age
+// compares the records' timestamps with each other, so they may all be old, or advance faster than the clock.
 func (l *Log) wasRolledEarlyLocked(d dirtiness, now time.Time) bool {
 	if !l.owner.tight() || d.dirtyBytes >= int64(l.cfg.SegmentBytes)/16*15 {
 		return false
 	}
-	first := l.segments[max(l.segmentIndexLocked(d.firstDirty), 0)]
+	dirty := l.segments[max(l.segmentIndexLocked(d.firstDirty), 0):]
 	_, rollMs := l.rollAtLocked()
-	return now.Sub(first.Created).Milliseconds() < rollMs
+	isDueForRoll := func(later *segment.Segment) bool { return l.ageLocked(dirty[0], later.MaxTimestamp) > rollMs }
+	return now.Sub(dirty[0].Created).Milliseconds() < rollMs && !slices.ContainsFunc(dirty, isDueForRoll)
 }
 
 // mayFitEarlyLocked is false from an early pass that did not fit until the volume has a quarter more free space.
