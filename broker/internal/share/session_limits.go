@@ -19,7 +19,7 @@ type sessionLimit struct {
 	used      int
 	byFamily  map[statelimit.Family]int // has no zeros
 	reachedAt time.Time
-	// dominant is the family beside which others last exceeded the limit, and dominantUsed is what it used then.
+	// dominant is the family beside which others last exceeded the limit, and dominantUsed is the most that it used then.
 	dominant     statelimit.Family
 	dominantUsed int
 }
@@ -73,7 +73,9 @@ func (l *sessionLimit) admitLocked(g *group, more int) error {
 	}
 	for family, used := range l.byFamily {
 		if family != g.family && used > l.most/2 {
-			l.dominant, l.dominantUsed = family, used
+			if family != l.dominant || used > l.dominantUsed {
+				l.dominant, l.dominantUsed = family, used
+			}
 			return nil
 		}
 	}

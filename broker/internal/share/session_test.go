@@ -146,9 +146,11 @@ func TestLargestApplicationRestartsAfterOthersHaveExceededTheLimit(t *testing.T)
 	for i := range 70 {
 		sessions = append(sessions, expect(nil)(s.Open(t.Context(), "orders", fmt.Sprint(i), nil)))
 	}
-	for i := range 20 {
+	for i := range 19 {
 		expect(nil)(s.Open(t.Context(), "billing", fmt.Sprint(i), nil))
 	}
+	sessions[0].Close()
+	expect(nil)(s.Open(t.Context(), "billing", "during the restart", nil))
 	for _, x := range sessions {
 		x.Close()
 	}
