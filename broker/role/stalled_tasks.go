@@ -29,7 +29,8 @@ func (s *services) stalledTaskProblems() []problem.Problem {
 func uncleanableProblems(id protocol.NodeID, logs []storage.UncleanableLog) (all []problem.Problem) {
 	for _, log := range logs {
 		all = append(all, problem.New(problem.TaskStalled,
-			"broker %d cannot compact %s, so that log grows: %v; remove the cause, and the cleaner tries again within 15 minutes",
+			"broker %d cannot compact %s, so that log grows: %v; remove the cause, such as by enlarging a full volume, "+
+				"and the cleaner tries again within 15 minutes",
 			id, log.TopicPartition, log.Err).OfTopic(log.Topic))
 	}
 	return all

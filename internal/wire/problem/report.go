@@ -50,7 +50,7 @@ type Backup struct {
 }
 
 // Summarize returns a broker's problems as a principal may see them. Those about hidden
-// topics or groups, and those beyond MaxPerKind, are only counted.
+// resources, and those beyond MaxPerKind, are only counted.
 func Summarize(broker int32, all []Problem, mayDescribe func(Problem) bool) []Problem {
 	var listed []Problem
 	shown, hidden, more := map[Kind]int{}, map[Kind]int{}, map[Kind]int{}
