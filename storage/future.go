@@ -152,6 +152,9 @@ func (s *Store) Replace(tp protocol.TopicPartition, future *Log, exchange func(r
 	if l == nil || future == nil || now != future {
 		return fmt.Errorf("move %s: %w", tp, protocol.ErrReplicaNotAvailable)
 	}
+	if err := s.checkNoConflict(future.owner, tp); err != nil {
+		return err
+	}
 	// Most of it, before anybody waits for it.
 	if err := future.Flush(math.MaxInt64); err != nil {
 		return err
@@ -322,6 +325,9 @@ func (s *Store) checkFutures() error {
 func (s *Store) withoutSource(tp protocol.TopicPartition, topicID protocol.UUID, dir *Dir, future *Log) (*Log, error) {
 	if err := s.offline(); err != nil {
 		return nil, fmt.Errorf("%s was being moved from a log directory that is offline: %w", tp, err)
+	}
+	if err := s.checkNoConflict(dir, tp); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	delete(s.futures, tp)

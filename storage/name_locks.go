@@ -1,13 +1,15 @@
 package storage
 
 import (
+	"strings"
 	"sync"
 
 	"github.com/klamm/klamm/protocol"
 )
 
 // nameLocks lets one caller at a time change which log a partition name has. Each name has its own
-// lock, because its holder waits for the disk. The zero value is ready for use.
+// lock, because its holder waits for the disk. Names that differ only in case share a lock, because they may
+// share a directory. The zero value is ready for use.
 type nameLocks struct {
 	// all is read-locked by each holder of a name, so that Store.Close can exclude them.
 	all sync.RWMutex
@@ -18,6 +20,7 @@ type nameLocks struct {
 }
 
 func (n *nameLocks) lock(tp protocol.TopicPartition) {
+	tp.Topic = strings.ToLower(tp.Topic)
 	n.all.RLock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -34,6 +37,7 @@ func (n *nameLocks) lock(tp protocol.TopicPartition) {
 }
 
 func (n *nameLocks) unlock(tp protocol.TopicPartition) {
+	tp.Topic = strings.ToLower(tp.Topic)
 	defer n.all.RUnlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()

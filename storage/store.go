@@ -269,7 +269,8 @@ func (s *Store) HighWatermark(tp protocol.TopicPartition) int64 {
 // that was passed to Prefer overrides both, unless it is now offline, cordoned or full.
 //
 // If the partition has a directory that could not be opened, Create tries again and returns the
-// cause. It never puts an empty log in its place. On a full volume only this call fails.
+// cause. It never puts an empty log in its place. On a full volume only this call fails. It also fails
+// if the volume takes the partition's name for that of another directory.
 func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *Dir) (*Log, error) {
 	s.changing.lock(tp)
 	defer s.changing.unlock(tp)
@@ -322,8 +323,12 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 	return l, nil
 }
 
-// newLog creates an empty log under a name that nothing in the directory has.
+// newLog creates an empty log under a name that nothing in the directory has. A future replica gets the
+// partition's name later, so that name must be available too.
 func (s *Store) newLog(d *Dir, tp protocol.TopicPartition, name string, topicID protocol.UUID) (*Log, error) {
+	if err := s.checkNoConflict(d, tp); err != nil {
+		return nil, err
+	}
 	if err := d.admitFiles(smallFilesBytes); err != nil {
 		return nil, d.refused(fmt.Errorf("create log of %s: %w", tp, err))
 	}

@@ -92,10 +92,16 @@ func (s *Store) RestoreStray(tp protocol.TopicPartition, stray Stray) error {
 		if d.Err() != nil {
 			continue
 		}
-		if _, err := s.fs.Stat(filepath.Join(d.path, tp.String())); !errors.Is(err, fs.ErrNotExist) {
+		isHome := filepath.Clean(d.path) == filepath.Dir(stray.Path)
+		_, err := s.fs.Stat(filepath.Join(d.path, tp.String()))
+		if err == nil {
+			err = s.checkOwnName(d, tp)
+		}
+		isConflictElsewhere := errors.Is(err, errNameConflict) && !isHome
+		if !errors.Is(err, fs.ErrNotExist) && !isConflictElsewhere {
 			return err
 		}
-		if filepath.Clean(d.path) == filepath.Dir(stray.Path) {
+		if isHome {
 			home = d
 		}
 	}

@@ -156,11 +156,18 @@ func (s *Store) openLate(tp protocol.TopicPartition, topicID protocol.UUID) (*Lo
 	}
 	var copies []foundLog
 	for _, d := range s.dirs {
-		f := (foundLog{dir: d, tp: tp, path: filepath.Join(d.path, tp.String())})
-		if d.Err() == nil {
-			if _, err := s.fs.Stat(f.path); err == nil || (u != nil && !errors.Is(err, fs.ErrNotExist)) {
+		if d.Err() != nil {
+			continue
+		}
+		f := foundLog{dir: d, tp: tp, path: filepath.Join(d.path, tp.String())}
+		if _, err := s.fs.Stat(f.path); err != nil {
+			if u != nil && !errors.Is(err, fs.ErrNotExist) {
 				copies = append(copies, f)
 			}
+		} else if err := s.checkOwnName(d, tp); err == nil {
+			copies = append(copies, f)
+		} else if !errors.Is(err, errNameConflict) { // A conflict matters only where the log is to be created.
+			return nil, err
 		}
 	}
 	if len(copies) == 0 {
