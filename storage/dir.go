@@ -229,6 +229,8 @@ func (d *Dir) beginUse(bootID string, warn func(err error)) error {
 		return err
 	}
 	if d.clean {
+		// Without this evidence, a crash during the start is at worst listed as a possible loss.
+		_ = bootfile.MarkSynced(d.fs, d.path, d.cleanEpoch)
 		if err := d.fs.Remove(filepath.Join(d.path, cleanShutdownFile)); err != nil {
 			return err
 		}
@@ -258,7 +260,7 @@ func (d *Dir) beginUse(bootID string, warn func(err error)) error {
 	d.found = history{
 		recoveryPointsLost: hadRecoveryPoints && d.lacks(checkpoint.RecoveryPointFile),
 		foreign:            !booted || boot.IsKafka,
-		keptPageCache:      boot.SharesPageCache(bootID, bootfile.MountOf(d.device)),
+		keptPageCache:      boot.SharesPageCache(bootID, bootfile.MountOf(d.path, d.device)),
 	}
 	return nil
 }

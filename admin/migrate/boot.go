@@ -54,14 +54,15 @@ func (w *workspace) recordBoots(isLockedInThisBoot map[string]bool) error {
 	}
 	fsys := vfs.OS()
 	for _, dir := range w.cfg.Dirs.Log {
-		_, isClean, err := cleanmark.Read(fsys, dir)
+		cleanEpoch, isClean, err := cleanmark.Read(fsys, dir)
 		recorded, isRecorded := bootfile.Read(fsys, dir)
-		if err != nil || isClean || (isRecorded && recorded.BrokerEpoch >= last.Epoch) {
+		if err != nil || (isClean && cleanEpoch != last.Epoch) || (isRecorded && recorded.BrokerEpoch >= last.Epoch) {
 			continue
 		}
-		boot := bootfile.Record{BrokerEpoch: last.Epoch, IsKafka: true}
-		if isLockedInThisBoot[dir] {
-			boot.BootID, boot.Mount = vfs.BootID(), bootfile.MountOf(vfs.Device(fsys, dir))
+		// After a return from Kafka, this replaces the record of an earlier klamm process, which would outrank the clean mark.
+		boot := bootfile.Record{BrokerEpoch: last.Epoch, IsKafka: true, IsSynced: isClean}
+		if isLockedInThisBoot[dir] && !isClean {
+			boot.BootID, boot.Mount = vfs.BootID(), bootfile.MountOf(dir, vfs.Device(fsys, dir))
 		}
 		if err := boot.Write(fsys, dir); err != nil {
 			return err

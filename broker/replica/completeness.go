@@ -65,12 +65,20 @@ func (s *startup) read(logs *storage.Store) {
 		if d.Err() != nil {
 			continue
 		}
-		s.mounts[d] = bootfile.MountOf(d.Device())
+		s.mounts[d] = bootfile.MountOf(d.Path(), d.Device())
 		if boot, ok := d.BootRecord(); ok {
 			s.boots[d] = boot
 		}
 		if topics, ok := d.FlushedTopics(); ok {
 			s.flushed[d] = topics
+		}
+	}
+}
+
+func (r *storeRecovery) logUnknownMounts() {
+	for _, d := range r.logs.Dirs() {
+		if d.Device() != 0 && d.Err() == nil && r.startup.mounts[d] == "" {
+			r.log.Info().Str("path", d.Path()).Msg("the log directory " + bootfile.UnknownMount)
 		}
 	}
 }
@@ -97,8 +105,14 @@ func (r *storeRecovery) keptAllWrites(d *storage.Dir, p *Partition) bool {
 	case boot.BrokerEpoch < previous.PreviousEpoch, boot.Excepts(p.topicID, p.tp.Partition):
 		return false
 	}
-	// The clean shutdown of a later process says nothing of a reboot before it.
-	return (clean && cleanEpoch == boot.BrokerEpoch) || r.hasSamePageCache(d, p)
+	return r.startup.wasShutDown(d) || r.hasSamePageCache(d, p)
+}
+
+// wasShutDown reports whether the process that a directory names has shut down cleanly. The clean shutdown of a later
+// process says nothing of a reboot before it.
+func (s *startup) wasShutDown(d *storage.Dir) bool {
+	cleanEpoch, clean := d.CleanShutdown()
+	return s.boots[d].IsSynced || (clean && cleanEpoch == s.boots[d].BrokerEpoch)
 }
 
 // hasSamePageCache reports whether the page cache has kept the writes of the process that a directory names.
@@ -244,15 +258,15 @@ func (r *storeRecovery) addEvidence(p *Partition, l *logreport.Log) {
 		l.Reached = o.reached
 	}
 	mayHaveLostWrites := func(d *storage.Dir) bool { return !r.keptAllWrites(d, p) }
-	cleanEpoch, clean := log.Dir().CleanShutdown()
 	switch boot := r.startup.boots[log.Dir()]; {
 	case r.restoredFromCopy():
 		l.State |= logreport.OldCopy
 	case o.neverWritten && l.LEO == 0 && !slices.ContainsFunc(r.logs.Dirs(), mayHaveLostWrites):
 		l.State |= logreport.NeverCreated
-	case clean && cleanEpoch == boot.BrokerEpoch: // it has not crashed
+	case r.startup.wasShutDown(log.Dir()): // it has not crashed
 	case boot.BootID != "" && !r.hasSamePageCache(log.Dir(), p):
 		l.State |= logreport.Rebooted
+		l.IsSameBoot = boot.BootID == r.cfg.BootID
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/wire/logreport"
 	"github.com/klamm/klamm/metadata/record"
@@ -56,6 +57,15 @@ func TestReportSaysWhatMayHaveHappenedToALog(t *testing.T) {
 			h.startAgain()
 			h.shutDown(h.epoch)
 		}},
+		"a clean shutdown, and power cuts during the next two starts": {stop: func(h *hosted) {
+			h.shutDown(h.epoch)
+			served := h.epoch
+			for range 2 {
+				h.start()
+				h.cutPower()
+			}
+			h.epoch = served
+		}, state: logreport.Whole},
 		"a removed log": {stop: func(h *hosted) { h.shutDown(h.epoch); removeLog(h) }, state: logreport.Incomplete, reached: 2},
 		"a log that no checkpoint names": {
 			stop:  func(h *hosted) { h.kill(); removeLog(h) },
@@ -92,6 +102,39 @@ func TestReportSaysWhatMayHaveHappenedToALog(t *testing.T) {
 			wantEqual(t, "the state after it has been in the ISR", h.report().State, logreport.Whole)
 		})
 	}
+}
+
+func TestCleanShutdownSaysNothingOfTheNextProcessThatServes(t *testing.T) {
+	for name, hasRecordedItself := range map[string]bool{"with its record": true, "without its record": false} {
+		h := newHosted(t)
+		h.register(-1)
+		h.write(timed(1, 2))
+		h.loseLeader()
+		h.shutDown(h.epoch)
+		if h.startWith(h.image); hasRecordedItself {
+			h.register(h.epoch - 1)
+		}
+		h.cutPower()
+		h.startAgain()
+		wantEqual(t, "the log is whole "+name, h.report().State.Has(logreport.Whole), false)
+	}
+}
+
+func TestReportTellsANewMountFromAReboot(t *testing.T) {
+	h := newHosted(t)
+	h.register(-1)
+	h.loseLeader()
+	h.kill()
+	boot, _ := bootfile.Read(h.fs, "/data")
+	boot.Mount = "an earlier mount"
+	noError(t, boot.Write(h.fs, "/data"))
+	h.startAgain()
+	if report := h.report(); report.State != logreport.Rebooted || !report.IsSameBoot {
+		t.Errorf("after a new mount, the report is %+v", report)
+	}
+	h.cutPower()
+	h.startAgain()
+	wantEqual(t, "the boot is the same after a power cut", h.report().IsSameBoot, false)
 }
 
 func TestFirstHeartbeatKeepsTheBrokerFencedUntilItsLogsAreReported(t *testing.T) {

@@ -87,6 +87,7 @@ func (m *Manager) newRecovery() recovery {
 		scanned: time.Now(),
 	}
 	r.startup.read(r.logs)
+	r.logUnknownMounts()
 	r.readLosses()
 	r.savedBacklogs = r.takeSavedBacklogs()
 	return r

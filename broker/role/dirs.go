@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/logfile/cleanmark"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -100,7 +101,8 @@ func (r *role) renewCleanMarks(previous protocol.BrokerEpoch) {
 		return
 	}
 	for _, dir := range r.LogDirs() {
-		if err := cleanmark.Renew(r.FS, dir.Path(), previous, epoch); err != nil {
+		// The renewed mark no longer names the process that the directory has recorded.
+		if err := errors.Join(bootfile.MarkSynced(r.FS, dir.Path(), previous), cleanmark.Renew(r.FS, dir.Path(), previous, epoch)); err != nil {
 			r.Log.Warn().Err(err).Str("path", dir.Path()).Msg("cannot renew the mark of a clean shutdown; the next start will count as unclean")
 		}
 	}

@@ -62,6 +62,8 @@ func (c candidates) reasonForLoss(leader protocol.NodeID) string {
 		finding = fmt.Sprintf("broker %d has the new log directory %s", leader, elected.Directory)
 	case state.Has(logreport.OldCopy):
 		finding = fmt.Sprintf("broker %d has started from an old copy of its log directories", leader)
+	case elected.IsSameBoot:
+		finding = fmt.Sprintf("after a crash of broker %d, its volume was mounted anew, as for a replaced pod, or had failed a write", leader)
 	case state.Has(logreport.Rebooted):
 		finding = fmt.Sprintf("the machine of broker %d has lost power or was rebooted after a crash, or its volume has failed", leader)
 	case state.Has(logreport.Incomplete):

@@ -76,8 +76,16 @@ func TestCombinedNodesMoveFromKafkaAndBack(t *testing.T) {
 	})
 }
 
-// The second round finds klamm's own record of a boot, which is outdated by then.
 func TestKilledKafkaNodeMovesWithoutALoss(t *testing.T) {
+	moveTwiceWithoutALoss(t, (*harness.Node).Kill)
+}
+
+func TestStoppedKafkaNodeMovesWithoutALoss(t *testing.T) {
+	moveTwiceWithoutALoss(t, (*harness.Node).Stop)
+}
+
+// The second round finds klamm's own record of a boot, which is outdated by then.
+func moveTwiceWithoutALoss(t *testing.T, stopKafka func(*harness.Node)) {
 	eachKafka(t, func(t *testing.T, kafka harness.Kind) {
 		c := harness.StartCluster(t, 1, "broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500")
 		w, n := newMigrated(t, c), c.Nodes[0]
@@ -86,7 +94,7 @@ func TestKilledKafkaNodeMovesWithoutALoss(t *testing.T) {
 		for _, value := range []string{"first", "second"} {
 			w.Produce("t", value)
 			written = append(written, value)
-			n.Kill()
+			stopKafka(n)
 			harness.Migrate(t, n)
 			w.MustHave("t", written)
 			if losses := clustertest.Decode[admin.Losses](t, "partition", "losses", "--json", "-b", n.Address); len(losses.Losses) > 0 {

@@ -26,7 +26,14 @@ type Record struct {
 	IsKafka bool
 	// CheckedCopies is set by the releases that keep klamm's copies of the checkpoints up to date.
 	CheckedCopies bool
+	// IsSynced is set if the process has shut down cleanly. A later process removes the clean shutdown file before
+	// it loads the logs, so this keeps the evidence until that process has recorded itself.
+	IsSynced bool
 }
+
+// UnknownMount tells an operator what it means for a log directory that MountOf returns "".
+const UnknownMount = "is not on ext4, XFS or Btrfs, or /sys is hidden, so klamm cannot notice a new mount; " +
+	"if its volume fails or is detached while the node runs, reboot before the next start, or lost writes are not listed"
 
 // stored is the file's content.
 type stored struct {
@@ -34,6 +41,7 @@ type stored struct {
 	BrokerEpoch   protocol.BrokerEpoch `json:"brokerEpoch"`
 	CheckedCopies bool                 `json:"checkedCopies"`
 	Mount         string               `json:"mount,omitempty"`
+	IsSynced      bool                 `json:"synced,omitempty"`
 	// With Limited, BrokerEpoch is −1, so that an earlier release trusts no log.
 	Limited *limited `json:"limited,omitempty"`
 }
@@ -50,7 +58,7 @@ func Read(fsys vfs.FS, dir string) (_ Record, ok bool) {
 	if data, err := sidefile.Boot.Read(fsys, dir); err != nil || json.Unmarshal(data, &s) != nil {
 		return Record{}, false
 	}
-	r := Record{BootID: s.BootID, Mount: s.Mount, BrokerEpoch: s.BrokerEpoch, CheckedCopies: s.CheckedCopies}
+	r := Record{BootID: s.BootID, Mount: s.Mount, BrokerEpoch: s.BrokerEpoch, CheckedCopies: s.CheckedCopies, IsSynced: s.IsSynced}
 	if l := s.Limited; l != nil {
 		r.BrokerEpoch, r.Except, r.IsKafka = l.BrokerEpoch, l.Except, l.IsKafka
 	}
@@ -59,7 +67,7 @@ func Read(fsys vfs.FS, dir string) (_ Record, ok bool) {
 
 // Write durably replaces the record of a log directory.
 func (r Record) Write(fsys vfs.FS, dir string) error {
-	s := stored{BootID: r.BootID, Mount: r.Mount, BrokerEpoch: r.BrokerEpoch, CheckedCopies: r.CheckedCopies}
+	s := stored{BootID: r.BootID, Mount: r.Mount, BrokerEpoch: r.BrokerEpoch, CheckedCopies: r.CheckedCopies, IsSynced: r.IsSynced}
 	if len(r.Except) > 0 || r.IsKafka {
 		s.BrokerEpoch, s.Limited = -1, &limited{r.BrokerEpoch, r.Except, r.IsKafka}
 	}
@@ -69,6 +77,17 @@ func (r Record) Write(fsys vfs.FS, dir string) error {
 		return nil
 	}
 	return err
+}
+
+// MarkSynced sets IsSynced in the record of a log directory, if that is of the process that has shut down cleanly
+// with the given epoch.
+func MarkSynced(fsys vfs.FS, dir string, cleanEpoch protocol.BrokerEpoch) error {
+	r, ok := Read(fsys, dir)
+	if !ok || r.IsSynced || r.BrokerEpoch != cleanEpoch || cleanEpoch < 0 {
+		return nil
+	}
+	r.IsSynced = true
+	return r.Write(fsys, dir)
 }
 
 // sectorBytes is what a disk writes atomically.

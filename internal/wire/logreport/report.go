@@ -9,6 +9,7 @@ package logreport
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -80,6 +81,8 @@ type Log struct {
 	Reached   int64
 	Directory protocol.UUID
 	State     State
+	// IsSameBoot is set for a log that is Rebooted only because of its volume. Earlier releases do not tell.
+	IsSameBoot bool
 }
 
 // Compare orders replicas by their claim to lead: by End, and then an intact one first.
@@ -119,7 +122,7 @@ const MaxLogs = 5000
 // Report lists a broker's replicas that have no leader, or that are incomplete while the
 // metadata counts on them. It is encoded big-endian:
 //
-//	uint8    1 = Partial, 2 = Unfinished
+//	uint8    1 = Partial, 2 = Unfinished, 4 = all logs that are Rebooted have IsSameBoot
 //	per log  topic ID, int32 partition, int32 leader epoch, int32 last epoch, int64 LEO,
 //	         directory ID, uint8 state, int64 epoch start, int32 previous epoch,
 //	         int64 high watermark
@@ -158,6 +161,10 @@ func (r Report) Tag(tags *kmsg.Tags) {
 	if r.Unfinished {
 		b[0] |= 2
 	}
+	hasNewBoot := slices.ContainsFunc(r.Logs, func(l Log) bool { return l.State.Has(Rebooted) && !l.IsSameBoot })
+	if !hasNewBoot && slices.ContainsFunc(r.Logs, func(l Log) bool { return l.IsSameBoot }) {
+		b[0] |= 4
+	}
 	for _, l := range r.Logs {
 		b = append(b, l.TopicID[:]...)
 		b = binary.BigEndian.AppendUint32(b, uint32(l.Partition))
@@ -190,6 +197,7 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 		return Report{}, false
 	}
 	r := Report{Partial: b[0]&1 != 0, Unfinished: b[0]&2 != 0}
+	isSameBoot := b[0]&4 != 0
 	for b = b[1:]; len(b) > 0; b = b[logBytes:] {
 		r.Logs = append(r.Logs, Log{
 			TopicID:       protocol.UUID(b),
@@ -201,6 +209,7 @@ func ReportOf(tags *kmsg.Tags) (Report, bool) {
 			EpochStart:    int64(binary.BigEndian.Uint64(b[53:])),
 			PreviousEpoch: protocol.LeaderEpoch(binary.BigEndian.Uint32(b[61:])),
 			HighWatermark: int64(binary.BigEndian.Uint64(b[65:])),
+			IsSameBoot:    isSameBoot && State(b[52]).Has(Rebooted),
 		})
 	}
 	for _, field := range sparseFields {

@@ -13,6 +13,7 @@ import (
 var sample = Report{Unfinished: true, Logs: []Log{
 	{TopicID: protocol.UUID{1}, Partition: 2, LeaderEpoch: 3, End: End{-1, 1 << 40}, EpochStart: 1 << 39, PreviousEpoch: -1, HighWatermark: 1 << 38, Directory: protocol.UUID{15: 4}, State: Incomplete | Offline},
 	{Partition: 5, State: Whole | Damaged, DamageEnd: 1 << 35, Reached: 1 << 36},
+	{Partition: 6, State: Rebooted, IsSameBoot: true},
 }}
 
 func TestReportSurvivesEncoding(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/cmd/internal/nodedirs"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
@@ -115,6 +116,9 @@ func (r *configReport) checkDirs(cfg *config.Config, in offline.Invocation, form
 		}
 		if err := r.checkUsedDir(cfg, dir, state, in); err != nil {
 			return err
+		}
+		if cfg.Node.IsBroker && slices.Contains(cfg.Dirs.Log, dir) && bootfile.MountOf(dir, vfs.Device(vfs.OS(), dir)) == "" {
+			r.Notes = append(r.Notes, dir+" "+bootfile.UnknownMount)
 		}
 		if state.Meta.DirectoryID == protocol.ZeroUUID { // the start gives it one
 			state.Meta.DirectoryID = protocol.NewUUID()
