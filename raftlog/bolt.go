@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"github.com/klamm/klamm/internal/base/scratch"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 )
 
@@ -24,7 +25,7 @@ const (
 	lockTimeout = time.Second
 )
 
-func boltOptions() *bbolt.Options {
+func boltOptions(path string) *bbolt.Options {
 	o := *bbolt.DefaultOptions
 	o.Timeout = lockTimeout
 	// Otherwise each commit rewrites the list of free pages, at 8 bytes per page. After a burst of
@@ -32,7 +33,15 @@ func boltOptions() *bbolt.Options {
 	// file when it is opened.
 	o.NoFreelistSync = true
 	o.FreelistType = bbolt.FreelistMapType
+	o.NoSync = scratch.Contains(path)
+	o.NoGrowSync = o.NoSync
 	return &o
+}
+
+// openBoltStore passes NoSync twice, because raftboltdb overwrites the field of Bolt's options with its own.
+func openBoltStore(path string) (*raftboltdb.BoltStore, error) {
+	options := boltOptions(path)
+	return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options, NoSync: options.NoSync})
 }
 
 // boltStore is a store whose writes use the ballast on a full volume. Bolt rolls a transaction
@@ -82,7 +91,7 @@ func openBolt(dir string) (*raftboltdb.BoltStore, error) {
 			return nil, fmt.Errorf("compact %s: %w", path, err)
 		}
 	}
-	db, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: boltOptions()})
+	db, err := openBoltStore(path)
 	if errors.Is(err, berrors.ErrTimeout) {
 		return nil, fmt.Errorf("%s is locked by another process", path)
 	}
@@ -101,7 +110,7 @@ func damagedBolt(path string, err error) error {
 // compactBolt copies the live pages into a new file if at least half of the pages are free, because
 // Bolt never shrinks its file. A crash during compaction leaves the old file in place.
 func compactBolt(path string) error {
-	src, err := bbolt.Open(path, 0o600, boltOptions())
+	src, err := bbolt.Open(path, 0o600, boltOptions(path))
 	if err != nil {
 		return err
 	}
@@ -118,7 +127,7 @@ func compactBolt(path string) error {
 	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	dst, err := bbolt.Open(tmp, 0o600, boltOptions())
+	dst, err := bbolt.Open(tmp, 0o600, boltOptions(tmp))
 	if err != nil {
 		return err
 	}
@@ -146,7 +155,7 @@ func syncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	err = d.Sync()
+	err = scratch.Sync(d)
 	cerr := d.Close()
 	if err == nil {
 		err = cerr

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-
 	"github.com/klamm/klamm/internal/logfile/durable"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
@@ -25,7 +23,7 @@ func createBolt(path string) error {
 	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	db, err := raftboltdb.New(raftboltdb.Options{Path: tmp, BoltOptions: boltOptions()})
+	db, err := openBoltStore(tmp)
 	if err != nil {
 		return err
 	}

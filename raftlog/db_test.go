@@ -319,7 +319,7 @@ func TestCompactBolt(t *testing.T) {
 	}
 	db.Close()
 	// Skip syncs to make the test faster.
-	opts := boltOptions()
+	opts := boltOptions(dir)
 	fill, err := raftboltdb.New(raftboltdb.Options{Path: sidefile.RaftStore.Path(dir), BoltOptions: opts, NoSync: true})
 	if err != nil {
 		t.Fatal(err)

@@ -59,7 +59,7 @@ func ReadStored(dir string, newest SnapshotMeta, each func(Entry) error) (*Store
 }
 
 func storedOptions() *bbolt.Options {
-	o := boltOptions()
+	o := boltOptions("") // Nothing is written, so the path does not matter.
 	o.ReadOnly, o.Timeout = true, 100*time.Millisecond
 	return o
 }

@@ -28,7 +28,7 @@ func TestReadStored(t *testing.T) {
 	if n, s, err := read(); err != nil || n != 300 || s.LastIndex != 300 || s.Term != 1 {
 		t.Fatalf("%d entries, %+v, error %v", n, s, err)
 	}
-	db, err := bbolt.Open(path, 0o600, boltOptions())
+	db, err := bbolt.Open(path, 0o600, boltOptions(path))
 	if err != nil {
 		t.Fatal(err)
 	}

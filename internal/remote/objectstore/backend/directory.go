@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/scratch"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 )
 
@@ -130,7 +131,7 @@ func writeFile(ctx context.Context, name string, body objectstore.Body) error {
 		return f.Write(p)
 	}))
 	if err == nil {
-		err = f.Sync()
+		err = scratch.Sync(f)
 	}
 	return errors.Join(err, f.Close())
 }
@@ -169,7 +170,7 @@ func (d *directory) syncFolders(key string) error {
 		key = path.Dir(key)
 		f, err := os.Open(d.path(key))
 		if err == nil {
-			err = errors.Join(f.Sync(), f.Close())
+			err = errors.Join(scratch.Sync(f), f.Close())
 		}
 		if err != nil && !absent(err) {
 			return err
