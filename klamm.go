@@ -13,6 +13,8 @@ import (
 
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/scratch"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/node/single"
 )
 
@@ -36,6 +38,8 @@ type Config struct {
 
 // Node is a running node. Its methods are safe for concurrent use.
 type Node struct {
+	removeTemporary func() error
+
 	addrs []string
 	dir   string
 	stop  context.CancelFunc
@@ -46,17 +50,17 @@ type Node struct {
 // Start starts a node and returns once it serves clients. ctx limits only the start; the node
 // runs until Close.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
+	if err := system.CheckNode(); err != nil {
+		return nil, err
+	}
 	guest, err := process.claim(cfg.MemoryBytes, cfg.OpenFiles)
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{dir: cfg.Dir, done: make(chan struct{})}
+	n := &Node{done: make(chan struct{}), removeTemporary: func() error { return nil }}
 	release := func() error {
 		process.release(guest)
-		if cfg.Dir != "" {
-			return nil
-		}
-		return os.RemoveAll(n.dir)
+		return n.removeTemporary()
 	}
 	setup, err := n.prepare(cfg)
 	if err != nil {
@@ -92,13 +96,11 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 
 // prepare binds the ports and formats the directory.
 func (n *Node) prepare(cfg Config) (_ *single.Setup, err error) {
-	if cfg.Dir == "" {
-		if n.dir, err = os.MkdirTemp("", "klamm-"); err != nil {
-			return nil, err
-		}
-	}
 	// The host may change its working directory.
-	dir, err := filepath.Abs(n.dir)
+	dir, err := filepath.Abs(cmp.Or(cfg.Dir, os.TempDir()))
+	if err == nil && cfg.Dir == "" {
+		dir, err = n.makeTemporary(dir)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -130,6 +132,20 @@ func (n *Node) prepare(cfg Config) (_ *single.Setup, err error) {
 	}
 	n.addrs = []string{setup.Config.Listeners.Advertised[0].Address()}
 	return setup, nil
+}
+
+// makeTemporary creates a directory that the node deletes at its exit, and so never syncs.
+func (n *Node) makeTemporary(parent string) (string, error) {
+	dir, err := os.MkdirTemp(parent, "klamm-")
+	if err != nil {
+		return "", err
+	}
+	unlist := scratch.Add(dir)
+	n.removeTemporary = func() error {
+		defer unlist()
+		return os.RemoveAll(dir)
+	}
+	return dir, nil
 }
 
 // Addrs returns the bootstrap servers for clients, as HOST:PORT.

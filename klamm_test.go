@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/resources"
+	"github.com/klamm/klamm/internal/base/scratch"
 	"github.com/klamm/klamm/protocol/client"
 )
 
@@ -82,7 +83,13 @@ type footprint struct {
 }
 
 func measure(t *testing.T) footprint {
-	open, err := os.ReadDir("/dev/fd")
+	dir, err := os.Open("/dev/fd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	// On macOS, ReadDir fails at the descriptor of a kqueue (golang/go#80143).
+	open, err := dir.Readdirnames(-1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,5 +261,16 @@ func BenchmarkStart(b *testing.B) {
 		b.StopTimer()
 		stop(b, n)
 		b.StartTimer()
+	}
+}
+
+func TestOnlyATemporaryDirectoryGoesWithoutSyncs(t *testing.T) {
+	temporary, kept := start(t, Config{}), start(t, Config{Dir: t.TempDir()})
+	if !scratch.Contains(temporary.Dir()) || scratch.Contains(kept.Dir()) {
+		t.Error("the syncs are not skipped for the temporary directory alone")
+	}
+	stop(t, temporary)
+	if scratch.Contains(temporary.Dir()) {
+		t.Error("a later directory with this name would not be synced")
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"io"
 	"net"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -145,7 +145,7 @@ func (c *Client) addRunningBrokers(ctx context.Context, bootstrap []string) []st
 
 // connectionAdvice adds the next step to the error of a connection.
 func (c *Client) connectionAdvice(err error) error {
-	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, protocol.ErrHeader) {
+	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, system.ErrConnectionReset) || errors.Is(err, protocol.ErrHeader) {
 		advice := "pass --username, or check security.protocol in --command-config"
 		if flag := c.cfg.PropertiesFlag; flag != "" {
 			advice = "check security.protocol in " + flag

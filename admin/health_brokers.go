@@ -10,12 +10,12 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/admin/internal/ask"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/wire/problem"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/client"
@@ -49,7 +49,7 @@ func (p probe) isStalled() bool {
 
 // wasClosed reports whether the broker has closed the connection instead of responding.
 func (p probe) wasClosed() bool {
-	return errors.Is(p.err, io.EOF) || errors.Is(p.err, io.ErrUnexpectedEOF) || errors.Is(p.err, syscall.ECONNRESET)
+	return errors.Is(p.err, io.EOF) || errors.Is(p.err, io.ErrUnexpectedEOF) || errors.Is(p.err, system.ErrConnectionReset)
 }
 
 // hasProblem reports whether the broker has responded with a problem of a kind.

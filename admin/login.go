@@ -10,8 +10,8 @@ import (
 	"maps"
 	"net"
 	"strings"
-	"syscall"
 
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/security/clientfile"
 	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
@@ -125,7 +125,7 @@ func tryLogin(ctx context.Context, cfg Config, properties map[string]string, tar
 		connection.Dialer.TLS = func(ctx context.Context, conn net.Conn, host string) (*tls.Conn, error) {
 			secured, err := handshake(ctx, conn, host)
 			_, plainText := errors.AsType[tls.RecordHeaderError](err)
-			withoutTLS = plainText || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+			withoutTLS = plainText || errors.Is(err, io.EOF) || errors.Is(err, system.ErrConnectionReset)
 			return secured, err
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -20,6 +19,7 @@ import (
 	"github.com/klamm/klamm/auth"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/base/dial"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/request/access"
 	"github.com/klamm/klamm/metadata"
@@ -161,7 +161,7 @@ func (n *network) identify(ctx context.Context, id protocol.NodeID) error {
 	cfg := n.clientConfig()
 	cfg.Peer = &client.Peer{ClusterID: n.clusterID, NodeID: id}
 	conn, err := client.Dial(ctx, n.peers[id], cfg)
-	if errors.Is(err, syscall.ECONNREFUSED) {
+	if errors.Is(err, system.ErrConnectionRefused) {
 		return fmt.Errorf("nothing listens on %s; run klamm storage migrate node there, or klamm server if that has finished", n.peers[id])
 	} else if err != nil {
 		return err

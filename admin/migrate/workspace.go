@@ -10,12 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/rs/zerolog"
 
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/metadata/inspect"
 	"github.com/klamm/klamm/metadata/replay"
@@ -56,8 +56,8 @@ func openWorkspace(cfg *config.Config, afterChange func() error) (_ *workspace, 
 		return nil, fmt.Errorf("%s belongs to node %d, and %s says node.id=%d", cfg.Dirs.Metadata, w.meta.NodeID, cfg.File, cfg.Node.ID)
 	}
 	// Files that root creates would be read-only for the node.
-	if info, err := os.Stat(w.dir); err == nil && os.Geteuid() == 0 {
-		if owner := info.Sys().(*syscall.Stat_t).Uid; owner != 0 {
+	if info, err := os.Stat(w.dir); err == nil {
+		if owner, ok := system.OwnerUnderRoot(info); ok {
 			return nil, fmt.Errorf("%s belongs to the user with ID %d; run the command as that user, not as root", w.dir, owner)
 		}
 	}

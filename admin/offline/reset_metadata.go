@@ -6,10 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/node/kept"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/storage"
@@ -106,8 +106,8 @@ func checkOwner(dir string) error {
 	if err != nil {
 		return err
 	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 && stat.Uid != 0 {
-		return fmt.Errorf("%s belongs to the user with the ID %d, so run the command as that user", dir, stat.Uid)
+	if owner, ok := system.OwnerUnderRoot(info); ok {
+		return fmt.Errorf("%s belongs to the user with the ID %d, so run the command as that user", dir, owner)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/broker/role"
 	"github.com/klamm/klamm/cmd/internal/nodedirs"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/node/host"
 	"github.com/klamm/klamm/internal/node/quorum"
 	"github.com/klamm/klamm/metadata/replay"
@@ -62,6 +63,9 @@ func Run(ctx context.Context, cfg *config.Config, version string, log zerolog.Lo
 
 // RunWith is Run with options.
 func RunWith(ctx context.Context, cfg *config.Config, opts Options) error {
+	if err := system.CheckNode(); err != nil {
+		return err
+	}
 	n := newNode(cfg, opts)
 	return n.runWithExitLimit(func() error { return n.run(ctx) })
 }

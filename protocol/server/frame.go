@@ -8,11 +8,11 @@ import (
 	"io"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/klamm/klamm/internal/base/reuse"
 	"github.com/klamm/klamm/internal/base/saturate"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -59,7 +59,7 @@ func (c *Conn) release(f *frame) {
 		c.in.discard(f.discard)
 	}
 	if f.mapped {
-		_ = syscall.Munmap(f.bytes) // it fails only for what is not a mapping
+		system.UnmapMemory(f.bytes)
 	}
 	c.releaseBuffer(f)
 	f.large.release()
@@ -193,7 +193,7 @@ const maxHeapFrame = maxStructure
 // moveOffHeap moves a frame into a mapping of n bytes, which release unmaps. The kernel
 // provides its pages as the bytes arrive.
 func (c *Conn) moveOffHeap(f *frame, n int) error {
-	mapping, err := syscall.Mmap(-1, 0, n, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+	mapping, err := system.MapMemory(n)
 	if err != nil {
 		return fmt.Errorf("%w: no memory for its %d bytes: %v", errUnreadable, n, err)
 	}

@@ -2,15 +2,13 @@ package vfs
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"github.com/klamm/klamm/internal/base/scratch"
 )
 
 // ErrLocked is what Lock returns where somebody else holds the lock.
@@ -79,7 +77,7 @@ func (osFS) Stat(path string) (Info, error) {
 }
 
 func (osFS) ReadDir(path string) ([]Entry, error) {
-	dir, err := openFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	dir, err := openFile(path, os.O_RDONLY|onlyDirectory, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -113,32 +111,12 @@ func (osFS) SyncDir(path string) error {
 	if err != nil {
 		return err
 	}
-	err = d.Sync()
+	err = scratch.Sync(d)
 	closeErr := d.Close()
 	if err == nil {
 		err = closeErr
 	}
 	return err
-}
-
-// Lock takes an open file description lock. It excludes the POSIX record
-// locks that Java's FileChannel takes, so Kafka's tools and klamm see each
-// other, and unlike those it also excludes a second holder in one process.
-func (osFS) Lock(path string) (io.Closer, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, filePermissions)
-	if err != nil {
-		return nil, err
-	}
-	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
-	err = unix.FcntlFlock(f.Fd(), setLock, &lock)
-	if err == nil {
-		return f, nil
-	}
-	_ = f.Close()
-	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
-		return nil, ErrLocked
-	}
-	return nil, fmt.Errorf("lock %s: %w", path, err)
 }
 
 type osFile struct{ *os.File }
@@ -158,22 +136,11 @@ func (f osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-func (f osFile) OS() *os.File { return f.File }
-
-// Locked tells whether somebody holds the lock of a file of the operating
-// system's, Kafka's Java too. It takes none and makes no file.
-func Locked(path string) (bool, error) {
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+func (f osFile) Sync() error {
+	if scratch.Contains(f.Name()) {
+		return nil
 	}
-	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
-	if err := unix.FcntlFlock(f.Fd(), getLock, &lock); err != nil {
-		return false, fmt.Errorf("check the lock of %s: %w", path, err)
-	}
-	return lock.Type != unix.F_UNLCK, nil
+	return f.syncData()
 }
+
+func (f osFile) OS() *os.File { return f.File }

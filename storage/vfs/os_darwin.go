@@ -14,9 +14,9 @@ const (
 	getLock = 92
 )
 
-// Sync uses F_FULLFSYNC, as os.File does. A plain fsync on macOS leaves the data in the
+// syncData uses F_FULLFSYNC, as os.File does. A plain fsync on macOS leaves the data in the
 // drive's cache.
-func (f osFile) Sync() error { return f.File.Sync() }
+func (f osFile) syncData() error { return f.File.Sync() }
 
 // blockSize is the unit of the block counts. On macOS that is f_bsize.
 func blockSize(stat *unix.Statfs_t) int64 { return int64(stat.Bsize) }

@@ -13,9 +13,9 @@ const (
 	getLock = unix.F_OFD_GETLK
 )
 
-// Sync uses fdatasync, which skips the file's times. That saves a journal commit if the
+// syncData uses fdatasync, which skips the file's times. That saves a journal commit if the
 // length has not changed.
-func (f osFile) Sync() error {
+func (f osFile) syncData() error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))
 		if err != unix.EINTR {

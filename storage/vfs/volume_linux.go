@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/klamm/klamm/internal/base/scratch"
 )
 
 type osVolume struct {
@@ -52,6 +54,9 @@ func (v osVolume) Contains(path string) bool {
 }
 
 func (v osVolume) Sync() error {
+	if scratch.Contains(v.dir.Name()) {
+		return nil
+	}
 	if err := unix.Syncfs(int(v.dir.Fd())); err != nil {
 		return &os.PathError{Op: "syncfs", Path: v.dir.Name(), Err: err}
 	}

@@ -12,15 +12,16 @@ import (
 	"runtime"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/config/properties"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/logfile/dirname"
 	"github.com/klamm/klamm/metadata/inspect"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // Node returns the parts that come from the files of a node on this machine, which need not be
@@ -123,10 +124,10 @@ func writeQuorum(w io.Writer, dirs config.Dirs) error {
 // writeFileList opens no file. It lists all that it can, and returns the first error.
 func writeFileList(w io.Writer, dirs config.Dirs) (first error) {
 	for _, dir := range dirs.All() {
-		var volume syscall.Statfs_t
-		if syscall.Statfs(dir, &volume) == nil { // otherwise the walk fails too
-			block := uint64(volume.Bsize)
-			fmt.Fprintf(w, "%s: %d of %d bytes free, %d of %d inodes free\n", dir, volume.Bavail*block, volume.Blocks*block, volume.Ffree, volume.Files)
+		bytes, freeBytes, spaceErr := vfs.Space(vfs.OS(), dir)
+		inodes, freeInodes, inodesErr := system.Inodes(dir)
+		if spaceErr == nil && inodesErr == nil { // otherwise the walk fails too
+			fmt.Fprintf(w, "%s: %d of %d bytes free, %d of %d inodes free\n", dir, freeBytes, bytes, freeInodes, inodes)
 		}
 		// With the slash, the walk follows a directory that is a symbolic link.
 		top := dir + "/"

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/storage"
 	"github.com/klamm/klamm/storage/vfs"
 )
@@ -93,8 +94,8 @@ func checkAccess(dir, replica string, repair bool) error {
 	if err != nil {
 		return err
 	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); ok && repair && os.Geteuid() == 0 && stat.Uid != 0 {
-		return fmt.Errorf("%s belongs to user %d; run the repair as that user, not as root", dir, stat.Uid)
+	if owner, ok := system.OwnerUnderRoot(info); ok && repair {
+		return fmt.Errorf("%s belongs to user %d; run the repair as that user, not as root", dir, owner)
 	}
 	return nil
 }

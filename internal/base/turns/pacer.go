@@ -3,8 +3,9 @@ package turns
 import (
 	"math"
 	"runtime/metrics"
-	"syscall"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/system"
 )
 
 const (
@@ -112,11 +113,7 @@ func (p *pacer) measure() {
 // thisProcess asks the kernel and the Go runtime.
 type thisProcess struct{ samples [2]metrics.Sample }
 
-func (*thisProcess) cpuTime() time.Duration {
-	var usage syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // It fails only for invalid arguments.
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-}
+func (*thisProcess) cpuTime() time.Duration { return system.CPUTime() }
 
 func (p *thisProcess) busyGoroutines() int {
 	p.samples[0].Name, p.samples[1].Name = "/sched/goroutines/running:goroutines", "/sched/goroutines/runnable:goroutines"

@@ -1,14 +1,13 @@
 package host
 
 import (
-	"fmt"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/klamm/klamm/broker/coordinator"
 	"github.com/klamm/klamm/broker/coordinator/group"
 	"github.com/klamm/klamm/broker/replica"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
@@ -83,9 +82,5 @@ func (n *Node) OpenPlatform() (p Platform, err error) {
 }
 
 func lockFileID(dir string) (id string, ok bool) {
-	var stat syscall.Stat_t
-	if err := syscall.Stat(filepath.Join(dir, sidefile.LockName), &stat); err != nil {
-		return "", false
-	}
-	return fmt.Sprint(stat.Dev, ":", stat.Ino), true
+	return system.FileID(filepath.Join(dir, sidefile.LockName))
 }

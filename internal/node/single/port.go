@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/system"
 )
 
 // checkPort returns the error that opening a listener would. It binds the port without listening,
@@ -16,7 +17,7 @@ func checkPort(l config.Listener) error {
 	errBound := errors.New("bound") // keeps Listen from going on
 	lc := net.ListenConfig{Control: func(network, resolved string, conn syscall.RawConn) error {
 		var bindErr error
-		if err := conn.Control(func(fd uintptr) { bindErr = syscall.Bind(int(fd), sockaddr(network, resolved, l.Port)) }); err != nil {
+		if err := conn.Control(func(fd uintptr) { bindErr = system.Bind(fd, sockaddr(network, resolved, l.Port)) }); err != nil {
 			return err
 		}
 		if bindErr != nil {

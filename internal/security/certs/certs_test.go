@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
 
@@ -46,7 +47,7 @@ func newClient(t *testing.T, get config.Lookup) *Client {
 // connect returns the principal, the client's view and the errors of both sides.
 func connect(t *testing.T, c *Client, s *Server, host string) (principal string, state tls.ConnectionState, err error) {
 	t.Helper()
-	near, far, err := socketPair()
+	near, far, err := system.SocketPair()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +165,7 @@ func TestProtocolsAndSuites(t *testing.T) {
 
 func TestPlainTextIsNamed(t *testing.T) {
 	s := newServer(t, with(certstest.Settings(t, certstest.PEM, certstest.NewCA(t, "root").Issue(t, "node"))))
-	near, far, err := socketPair()
+	near, far, err := system.SocketPair()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,9 +10,9 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/system"
 )
 
 // Client is the TLS side of outgoing connections. It is safe for concurrent use.
@@ -51,7 +51,7 @@ func (c *Client) Handshake(ctx context.Context, conn net.Conn, host string) (*tl
 	switch {
 	case err == nil:
 		return secured, nil
-	case plainText, errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+	case plainText, errors.Is(err, io.EOF), errors.Is(err, system.ErrConnectionReset):
 		return nil, fmt.Errorf("TLS handshake with %s (does the listener use TLS?): %w", host, err)
 	}
 	return nil, fmt.Errorf("TLS handshake with %s: %w", host, err)

@@ -5,9 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
-	"os"
-	"syscall"
 	"time"
+
+	"github.com/klamm/klamm/internal/base/system"
 )
 
 // trustCheckTimeout only guards against a hang: both sides are in this process.
@@ -16,7 +16,8 @@ const trustCheckTimeout = 30 * time.Second
 // CheckTrust runs a handshake between c and s, without a host name, and reports
 // why it fails. Kafka checks the inter-broker listener in this way.
 func CheckTrust(c *Client, s *Server) error {
-	near, far, err := socketPair()
+	// On a net.Pipe, an alert and the other side's next message would block each other.
+	near, far, err := system.SocketPair()
 	if err != nil {
 		return err
 	}
@@ -36,24 +37,4 @@ func CheckTrust(c *Client, s *Server) error {
 		return clientErr
 	}
 	return serverErr
-}
-
-// socketPair returns the ends of a buffered connection. On a net.Pipe, an alert
-// and the other side's next message would block each other.
-func socketPair() (near, far net.Conn, err error) {
-	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		return nil, nil, os.NewSyscallError("socketpair", err)
-	}
-	a, b := os.NewFile(uintptr(fds[0]), "near"), os.NewFile(uintptr(fds[1]), "far")
-	defer a.Close()
-	defer b.Close()
-	if near, err = net.FileConn(a); err != nil {
-		return nil, nil, err
-	}
-	if far, err = net.FileConn(b); err != nil {
-		near.Close()
-		return nil, nil, err
-	}
-	return near, far, nil
 }

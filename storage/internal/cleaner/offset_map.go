@@ -6,8 +6,7 @@ import (
 	"math"
 	"unsafe"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/protocol/batch"
 )
 
@@ -40,7 +39,7 @@ const slotBytes = int64(unsafe.Sizeof(slot{}))
 // newOffsetMap returns a map for a number of keys, or for as many as fit in maxBytes.
 func newOffsetMap(keys, maxBytes int64, loadFactor float64) (*offsetMap, error) {
 	n := max(2, int(min(2*float64(keys)/loadFactor, float64(maxBytes/slotBytes), math.MaxInt32)))
-	memory, err := unix.Mmap(-1, 0, n*int(slotBytes), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	memory, err := system.MapMemory(n * int(slotBytes))
 	if err != nil {
 		return nil, fmt.Errorf("allocate an offset map of %d bytes: %w", n*int(slotBytes), err)
 	}
@@ -54,7 +53,7 @@ func newOffsetMap(keys, maxBytes int64, loadFactor float64) (*offsetMap, error) 
 
 func (m *offsetMap) close() {
 	m.slots = nil
-	_ = unix.Munmap(m.memory) // fails only for a range that is not mapped
+	system.UnmapMemory(m.memory)
 }
 
 // record is a record with its key hashed.

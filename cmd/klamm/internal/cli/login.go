@@ -18,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/base/termsafe"
 	"github.com/klamm/klamm/internal/security/clientfile"
 )
@@ -152,7 +153,7 @@ func askPassword(cmd *cobra.Command, prompt string) (string, error) {
 	if !ok || !term.IsTerminal(int(out.Fd())) {
 		return "", errNoTerminal
 	}
-	tty, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
+	tty, err := os.OpenFile(system.TerminalPath, os.O_RDWR, 0)
 	if err != nil {
 		return "", errNoTerminal
 	}
@@ -163,7 +164,12 @@ func askPassword(cmd *cobra.Command, prompt string) (string, error) {
 		return "", err
 	}
 	defer term.Restore(int(tty.Fd()), state)
-	password, err := term.NewTerminal(tty, "").ReadPassword(termsafe.Line(prompt))
+	// Windows has separate files for the console's input and its output.
+	terminal := struct {
+		io.Reader
+		io.Writer
+	}{tty, out}
+	password, err := term.NewTerminal(terminal, "").ReadPassword(termsafe.Line(prompt))
 	if err != nil {
 		return "", errors.New("no password was entered")
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/cmd/node"
 	"github.com/klamm/klamm/config"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/internal/node/starttopics"
 )
 
@@ -72,6 +73,9 @@ Durations in JSON log lines are milliseconds.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := system.CheckNode(); err != nil { // before the directories are formatted
+				return err
+			}
 			if flags.dev && !cmd.Flags().Changed("log-level") {
 				flags.logLevel = "warn"
 			}

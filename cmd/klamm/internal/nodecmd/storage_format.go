@@ -7,6 +7,7 @@ import (
 
 	"github.com/klamm/klamm/admin/offline"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+	"github.com/klamm/klamm/internal/base/system"
 	"github.com/klamm/klamm/metadata/feature"
 )
 
@@ -61,6 +62,9 @@ these flags.`,
 }
 
 func runFormat(cmd *cobra.Command, flags formatFlags) error {
+	if err := system.CheckNode(); err != nil {
+		return err
+	}
 	source := "--cluster-id"
 	if flags.ClusterID == "" {
 		flags.ClusterID, source = envClusterID()

@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/fieldfilter"
 	"github.com/klamm/klamm/internal/base/grammar"
+	"github.com/klamm/klamm/internal/base/system"
 )
 
 // consumeFlags are the flags of klamm topic consume.
@@ -242,7 +243,7 @@ func (f *consumeFlags) consume(ctx context.Context, c *admin.Client, print func(
 	} else {
 		err = c.Consume(ctx, f.selection, f.group, print)
 	}
-	if errors.Is(err, syscall.EPIPE) {
+	if errors.Is(err, system.ErrBrokenPipe) {
 		return cli.ExitCode(128 + int(syscall.SIGPIPE)) // what a shell reports for the signal
 	}
 	return err

@@ -1,3 +1,5 @@
+//go:build unix
+
 package vfs
 
 import (
@@ -6,6 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// onlyDirectory is the open flag that refuses other files.
+const onlyDirectory = unix.O_DIRECTORY
 
 // openDescriptor opens a file without updates of its access time, if that is permitted. They
 // would make a start write the inode of every file that it reads.
