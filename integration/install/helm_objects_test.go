@@ -188,3 +188,14 @@ func TestHelmChartDeclaresThePortsBetweenNodes(t *testing.T) {
 	check.Contains(t, renderObjects(t)["Service/klamm-nodes"].at("spec", "ports"),
 		"appProtocol:tcp name:replication port:9091", "appProtocol:tcp name:broker port:9092", "appProtocol:tcp name:controller port:9093")
 }
+
+func TestHelmChartRestartsAContainerWhoseMemoryIsResized(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[string]string{"1.32.0": "", "1.33.1-eks-1": "memory RestartContainer"} {
+		objects := renderObjects(t, "--set=quorum=split,console.enabled=true", "--kube-version="+version)
+		for _, key := range []string{controllerSet, brokerSet, "Deployment/klamm-console"} {
+			policy := func(field string) string { return objects[key].pod("containers", 0, "resizePolicy", 0, field) }
+			check.Equal(t, key+" on "+version, strings.TrimSpace(policy("resourceName")+" "+policy("restartPolicy")), want)
+		}
+	}
+}

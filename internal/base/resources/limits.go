@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
+
+	"github.com/klamm/klamm/internal/base/system"
 )
 
 const (
@@ -36,9 +37,9 @@ var goMemoryLimit = debug.SetMemoryLimit(-1)
 // Detect reads the limits of this process. Memory is the lowest of the machine's
 // memory, the cgroup's limit, RLIMIT_DATA and GOMEMLIMIT.
 func Detect() Limits {
-	l := memoryLimit(os.DirFS("/"), rlimit(syscall.RLIMIT_DATA), goMemoryLimit)
+	l := memoryLimit(os.DirFS("/"), system.DataLimit(), goMemoryLimit)
 	// The Go runtime has already raised the soft limit to the hard limit.
-	l.Descriptors = int(min(rlimit(syscall.RLIMIT_NOFILE), maxDescriptors))
+	l.Descriptors = int(min(system.DescriptorLimit(), maxDescriptors))
 	l.Processors = runtime.GOMAXPROCS(0)
 	return l
 }
@@ -51,14 +52,6 @@ func (b Budget) LimitHeap() {
 	}
 }
 
-func rlimit(resource int) int64 {
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(resource, &limit); err != nil {
-		return math.MaxInt64
-	}
-	return int64(min(limit.Cur, math.MaxInt64))
-}
-
 func memoryLimit(root fs.FS, dataLimit, goLimit int64) Limits {
 	l := Limits{MemoryBytes: math.MaxInt64}
 	lower := func(source string, bytes int64) {
@@ -66,13 +59,14 @@ func memoryLimit(root fs.FS, dataLimit, goLimit int64) Limits {
 			l.MemoryBytes, l.MemorySource = bytes, source
 		}
 	}
-	for line := range strings.Lines(readText(root, "proc/meminfo")) {
-		if fields := strings.Fields(line); len(fields) > 1 && fields[0] == "MemTotal:" {
-			lower("physical memory", number(fields[1])<<10)
-		}
-	}
+	lower("physical memory", field(readText(root, "proc/meminfo"), "MemTotal:")<<10)
 	for _, file := range cgroupFiles(readText(root, "proc/self/cgroup")) {
-		lower("cgroup", number(readText(root, file)))
+		text := readText(root, file)
+		if path.Base(file) == statFile {
+			lower("cgroup", field(text, "hierarchical_memory_limit"))
+		} else {
+			lower("cgroup", number(text))
+		}
 	}
 	lower("RLIMIT_DATA", dataLimit)
 	lower("GOMEMLIMIT", goLimit)
@@ -81,6 +75,9 @@ func memoryLimit(root fs.FS, dataLimit, goLimit int64) Limits {
 	}
 	return l
 }
+
+// statFile has, in cgroup v1, the lowest limit of all ancestors, including those that a container cannot see.
+const statFile = "memory.stat"
 
 // cgroupFiles lists the files that may hold a memory limit: those of the process's
 // cgroup and of every ancestor. A container without a cgroup namespace sees its
@@ -94,7 +91,7 @@ func cgroupFiles(membership string) []string {
 		}
 		mount, names := "sys/fs/cgroup", []string{"memory.max", "memory.high"}
 		if slices.Contains(strings.Split(fields[1], ","), "memory") {
-			mount, names = "sys/fs/cgroup/memory", []string{"memory.limit_in_bytes"}
+			mount, names = "sys/fs/cgroup/memory", []string{"memory.limit_in_bytes", statFile}
 		} else if fields[1] != "" {
 			continue
 		}
@@ -114,6 +111,16 @@ func cgroupFiles(membership string) []string {
 func readText(root fs.FS, name string) string {
 	content, _ := fs.ReadFile(root, name)
 	return string(content)
+}
+
+// field returns the number in the line that begins with a key, or 0.
+func field(text, key string) int64 {
+	for line := range strings.Lines(text) {
+		if fields := strings.Fields(line); len(fields) > 1 && fields[0] == key {
+			return number(fields[1])
+		}
+	}
+	return 0
 }
 
 // number returns 0 for "max" and anything else that is not a number.

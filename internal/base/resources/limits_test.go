@@ -27,6 +27,15 @@ func TestLowestMemoryLimitApplies(t *testing.T) {
 			"proc/self/cgroup":                           "5:cpu,cpuacct:/docker/a\n4:memory:/docker/a\n",
 			"sys/fs/cgroup/memory/memory.limit_in_bytes": "268435456\n",
 		}, none, none, 256 * mib, "cgroup"},
+		{"cgroup v1 below a hidden parent", map[string]string{
+			"proc/self/cgroup":                           "4:memory:/ecs/task/app\n",
+			"sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
+			"sys/fs/cgroup/memory/memory.stat":           "cache 4096\nhierarchical_memory_limit 536870912\nhierarchical_memsw_limit 1\n",
+		}, none, none, 512 * mib, "cgroup"},
+		{"cgroup v1 without any limit", map[string]string{
+			"proc/self/cgroup":                 "4:memory:/\n",
+			"sys/fs/cgroup/memory/memory.stat": "hierarchical_memory_limit 9223372036854771712\n",
+		}, none, none, 8192 * mib, "physical memory"},
 		{"rlimit", nil, 700 * mib, none, 700 * mib, "RLIMIT_DATA"},
 		{"runtime", nil, 700 * mib, 400 * mib, 400 * mib, "GOMEMLIMIT"},
 	} {

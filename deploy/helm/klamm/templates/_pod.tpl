@@ -165,3 +165,13 @@ securityContext:
 {{ toYaml . }}
 {{- end }}
 {{- end -}}
+
+{{/*
+klamm reads its memory limit only at its start. Before 1.33, Kubernetes resizes no container and drops the field, which
+Argo CD would show as a difference.
+*/}}
+{{- define "klamm.resizePolicy" -}}
+{{- if semverCompare ">=1.33.0-0" .Capabilities.KubeVersion.Version -}}
+resizePolicy: [{resourceName: memory, restartPolicy: RestartContainer}, {resourceName: cpu, restartPolicy: NotRequired}]
+{{- end -}}
+{{- end -}}

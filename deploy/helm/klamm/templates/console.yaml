@@ -56,6 +56,7 @@ spec:
             timeoutSeconds: 3
             failureThreshold: 3
           resources: {{ toJson $console.resources }}
+          {{- include "klamm.resizePolicy" . | nindent 10 }}
       {{- if or $v.tls.secretName $console.tlsSecretName }}
           volumeMounts:
             {{- if $v.tls.secretName }}

@@ -158,6 +158,7 @@ spec:
             timeoutSeconds: 3
             failureThreshold: 3
           resources: {{ toJson $pool.resources }}
+          {{- include "klamm.resizePolicy" $ | nindent 10 }}
           volumeMounts:
             {{- range $claims }}
             - {name: {{ . }}, mountPath: /var/lib/kafka/{{ . }}}
