@@ -47,10 +47,12 @@ func registerSecurity(m *telemetry.Metrics, s *security.Security) {
 	reauthFailed := counter("failed_reauthentication_total", "Failed re-authentications.")
 	expired := counter("expired_connections_killed_count", "Connections closed for a request after their session had expired.")
 	expiry := &telemetry.Family{Name: "klamm_tls_certificate_expiry_days", Help: "Days until the listener's certificate or one of its issuers expires; negative afterwards."}
+	lifetime := &telemetry.Family{Name: "klamm_tls_certificate_lifetime_days", Help: "Days for which the certificate that expires first was issued."}
 	m.Collect(func(emit telemetry.Emit) {
 		for _, status := range s.Status() {
 			if !status.Expiry.IsZero() {
 				emit(expiry, time.Until(status.Expiry).Hours()/24, "listener", status.Listener)
+				emit(lifetime, status.Lifetime.Hours()/24, "listener", status.Listener)
 			}
 			if logins := status.Logins; logins != nil {
 				emit(succeeded, float64(logins.Succeeded.Load()), "listener", status.Listener)
@@ -61,5 +63,5 @@ func registerSecurity(m *telemetry.Metrics, s *security.Security) {
 				emit(expired, float64(logins.Expired.Load()), "listener", status.Listener)
 			}
 		}
-	}, succeeded, withoutReauth, failed, reauthenticated, reauthFailed, expired, expiry)
+	}, succeeded, withoutReauth, failed, reauthenticated, reauthFailed, expired, expiry, lifetime)
 }

@@ -33,7 +33,11 @@ func (n *node) isFromNode(listener config.Listener, kind protocol.ListenerKind) 
 			return isNamed
 		}
 		// Every client may act as a node here. Where clients log in beside the brokers, their claim is not enough.
-		return conn.Principal == server.Anonymous || kind == protocol.ControllerListener || n.Turns.IsNodeHost(conn.Address())
+		if conn.Principal == server.Anonymous || kind == protocol.ControllerListener {
+			return true
+		}
+		// A proxy, such as Istio's sidecar, hides the address.
+		return n.Turns.IsNodeHost(conn.Address()) || n.Security.IsOwnPrincipal(listener.Name, conn.Principal)
 	}
 }
 

@@ -170,7 +170,7 @@ func (w *monitored) addExpiringListener(n *harness.Node) {
 		"listeners=PLAINTEXT://" + n.Address + ",CONTROLLER://" + n.Controller + ",EXTERNAL://localhost:" + harness.FreePort(t),
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,EXTERNAL:SSL",
 	}
-	for key, value := range certstest.Settings(t, certstest.PEM, ca.Issue(t, "node", certstest.ValidFor(72*time.Hour)), ca) {
+	for key, value := range certstest.Settings(t, certstest.PEM, ca.Issue(t, "node", certstest.ValidFor(6*time.Hour)), ca) {
 		settings = append(settings, key+"="+value)
 	}
 	n.Configure(settings...)

@@ -234,7 +234,7 @@ func (t *tlsSide) checkReload() error {
 }
 
 // expiry is zero if there is no key store.
-func (t *tlsSide) expiry() time.Time {
+func (t *tlsSide) expiry() (_ time.Time, lifetime time.Duration) {
 	if t.server != nil {
 		return t.server.Expiry()
 	}

@@ -78,10 +78,11 @@ func (s *Security) refresh() {
 			reloaded, reloadErr := t.reload()
 			e.reloadErr.Store(&reloadErr)
 			err = errors.Join(err, reloadErr)
+			expiry, _ := t.expiry()
 			if reloaded {
-				log.Info().Str("listener", e.listener.Name).Time("expires", t.expiry()).Msg("reloaded the TLS stores")
+				log.Info().Str("listener", e.listener.Name).Time("expires", expiry).Msg("reloaded the TLS stores")
 			}
-			if expiry := t.expiry(); !expiry.IsZero() && time.Now().After(expiry) && !expiry.Equal(e.expired) {
+			if !expiry.IsZero() && time.Now().After(expiry) && !expiry.Equal(e.expired) {
 				e.expired = expiry
 				log.Error().Str("listener", e.listener.Name).Time("expires", expiry).Msg("the certificate has expired; replace the key store")
 			}

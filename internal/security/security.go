@@ -215,6 +215,21 @@ func (s *Security) PeerLogin(listener string) franz.Mechanism {
 	return nil
 }
 
+// IsOwnPrincipal reports whether this node has a principal on its peers' listeners of that name, if they are
+// configured like its own. It is false for Kerberos and OAuth, where only a login shows the principal.
+func (s *Security) IsOwnPrincipal(listener, principal string) bool {
+	switch e := s.peers[listener]; {
+	case e == nil || !e.accepts:
+		return false
+	case e.listener.UsesSASL():
+		login, ok := e.sasl.Load().client.(sasl.UserLogin)
+		return ok && principal == "User:"+login.User
+	case e.listener.UsesTLS():
+		return e.tls.Load().server.IsOwnPrincipal(principal)
+	}
+	return false
+}
+
 // MetricsTLS returns the TLS configuration of the metrics listener, or nil for plain HTTP.
 func (s *Security) MetricsTLS() *tls.Config {
 	if s.metrics == nil {
@@ -230,8 +245,9 @@ type Status struct {
 	Listener string
 	// Logins is nil unless the node accepts Kafka connections under the name.
 	Logins *server.LoginStats
-	// Expiry is when the certificate expires, or zero if there is none.
-	Expiry time.Time
+	// Expiry is when the certificate expires, or zero if there is none. Lifetime is the length of its validity.
+	Expiry   time.Time
+	Lifetime time.Duration
 	// ReloadErr says why the files of the TLS stores are not in use, or is nil.
 	ReloadErr error
 }
@@ -242,7 +258,7 @@ func (s *Security) Status() []Status {
 	for _, e := range s.all() {
 		status := Status{Listener: e.listener.Name}
 		if t := e.tls.Load(); t != nil {
-			status.Expiry = t.expiry()
+			status.Expiry, status.Lifetime = t.expiry()
 		} else if !e.listener.UsesSASL() {
 			continue
 		}

@@ -210,3 +210,22 @@ func TestOnlyClientListenersReloadACertificateOfAnUntrustedCA(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnPrincipalFollowsTheCertificateAndTheMappingRules(t *testing.T) {
+	ca := certstest.NewCA(t, "ca")
+	settings := []string{"ssl.client.auth=required", "ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/"}
+	for key, value := range certstest.Settings(t, certstest.PEM, ca.Issue(t, "node"), ca) {
+		settings = append(settings, key+"="+value)
+	}
+	s := loadFile(t, `process.roles=broker
+node.id=1
+listeners=IN://localhost:9092,OUT://localhost:9094
+inter.broker.listener.name=IN
+controller.listener.names=CTL
+controller.quorum.voters=2@localhost:9093
+listener.security.protocol.map=IN:SSL,OUT:SSL,CTL:PLAINTEXT
+`, settings...)
+	if !s.IsOwnPrincipal("IN", "User:node") || s.IsOwnPrincipal("IN", "User:CN=node") || s.IsOwnPrincipal("OUT", "User:node") {
+		t.Error("the node's principal is not User:node on the inter-broker listener alone")
+	}
+}

@@ -239,8 +239,9 @@ groups:
         annotations:
           summary: One in 100 Produce requests to {{ $labels.instance }} takes over a second.
           description: Check the broker's disk, its followers and the client quotas.
+      # cert-manager renews a certificate when a third of its lifetime is left.
       - alert: KlammCertificateExpiring
-        expr: klamm_tls_certificate_expiry_days < 14
+        expr: klamm_tls_certificate_expiry_days < 14 unless klamm_tls_certificate_expiry_days > klamm_tls_certificate_lifetime_days / 4
         for: 10m
         labels: {severity: warning}
         annotations:

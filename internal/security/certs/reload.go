@@ -143,16 +143,15 @@ func (m *material) checkPurpose(p purpose) error {
 	return nil
 }
 
-// Expiry returns when the first certificate of the key store's chains expires, or
-// the zero time if there is no key store.
-func (s *stores) Expiry() time.Time {
-	var first time.Time
+// Expiry returns when the first certificate of the key store's chains expires, and the length of that certificate's
+// validity. Both are zero without a key store.
+func (s *stores) Expiry() (first time.Time, lifetime time.Duration) {
 	for _, cert := range s.current.Load().keyStore.chains {
 		if first.IsZero() || cert.NotAfter.Before(first) {
-			first = cert.NotAfter
+			first, lifetime = cert.NotAfter, cert.NotAfter.Sub(cert.NotBefore)
 		}
 	}
-	return first
+	return first, lifetime
 }
 
 // verifyOwn checks the key store's certificates against the trust store, if both exist.

@@ -19,8 +19,8 @@ func expectServed(t *testing.T, c *Client, s *Server, id *certstest.Identity) {
 	if _, state, err := connect(t, c, s, "localhost"); err != nil || !state.PeerCertificates[0].Equal(id.Cert) {
 		t.Errorf("the server does not present the expected certificate; error %v", err)
 	}
-	if !s.Expiry().Equal(id.Cert.NotAfter) {
-		t.Errorf("the expiry is %s, want %s", s.Expiry(), id.Cert.NotAfter)
+	if expiry, lifetime := s.Expiry(); !expiry.Equal(id.Cert.NotAfter) || !expiry.Add(-lifetime).Equal(id.Cert.NotBefore) {
+		t.Errorf("the expiry is %s after %s, want %s", expiry, lifetime, id.Cert.NotAfter)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"github.com/klamm/klamm/config"
 	"github.com/klamm/klamm/internal/security/namerules"
@@ -96,6 +97,14 @@ func (s *Server) Handshake(ctx context.Context, conn net.Conn) (*tls.Conn, strin
 		return nil, "", fmt.Errorf("ssl.principal.mapping.rules: %w", err)
 	}
 	return secured, "User:" + name, nil
+}
+
+// IsOwnPrincipal reports whether a client with a certificate of the server's own key store has a principal.
+func (s *Server) IsOwnPrincipal(principal string) bool {
+	return slices.ContainsFunc(s.current.Load().keyStore.keys, func(key tls.Certificate) bool {
+		name, err := s.rules.Map(Subject(key.Leaf))
+		return err == nil && principal == "User:"+name
+	})
 }
 
 // CheckReplacement reports why next must not replace s after a config change. It

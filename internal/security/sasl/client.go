@@ -56,6 +56,13 @@ func newClient(cfg ClientConfig) (sasl.Mechanism, error) {
 	return newPasswordClient(c)
 }
 
+// UserLogin is a result of NewClient that logs in with a password.
+type UserLogin struct {
+	sasl.Mechanism
+	// User is the username, or the ID of a delegation token.
+	User string
+}
+
 // newPasswordClient uses the first PLAIN or SCRAM module with a username. Kafka does so too,
 // whichever of the two mechanisms logs in.
 func newPasswordClient(c *loginContext) (sasl.Mechanism, error) {
@@ -67,11 +74,11 @@ func newPasswordClient(c *loginContext) (sasl.Mechanism, error) {
 		credential := scram.Auth{User: user, Pass: password, IsToken: module.Bool("tokenauth")}
 		switch c.Mechanism {
 		case scram256Name:
-			return credential.AsSha256Mechanism(), nil
+			return UserLogin{credential.AsSha256Mechanism(), user}, nil
 		case scram512Name:
-			return credential.AsSha512Mechanism(), nil
+			return UserLogin{credential.AsSha512Mechanism(), user}, nil
 		}
-		return plain.Auth{User: user, Pass: password}.AsMechanism(), nil
+		return UserLogin{plain.Auth{User: user, Pass: password}.AsMechanism(), user}, nil
 	}
 	return nil, c.missing(moduleOf[c.Mechanism] + " with a username and a password")
 }

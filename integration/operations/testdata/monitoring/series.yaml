@@ -248,3 +248,26 @@ tests:
             exp_annotations:
               summary: The balancer cannot repair or move some replicas.
               description: klamm cluster balancer status has the cause. See docs/operate/runbook.md#the-balancer-is-blocked.
+
+  - name: a short-lived certificate alerts only once its renewal is overdue
+    interval: 1m
+    input_series:
+      - {series: 'klamm_tls_certificate_expiry_days{instance="a", listener="DUE"}', values: 11x20}
+      - {series: 'klamm_tls_certificate_lifetime_days{instance="a", listener="DUE"}', values: 32x20}
+      - {series: 'klamm_tls_certificate_expiry_days{instance="a", listener="LONG"}', values: 15x20}
+      - {series: 'klamm_tls_certificate_lifetime_days{instance="a", listener="LONG"}', values: 365x20}
+      - {series: 'klamm_tls_certificate_expiry_days{instance="a", listener="OVERDUE"}', values: 7x20}
+      - {series: 'klamm_tls_certificate_lifetime_days{instance="a", listener="OVERDUE"}', values: 32x20}
+      - {series: 'klamm_tls_certificate_expiry_days{instance="older-release", listener="DUE"}', values: 11x20}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KlammCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, listener: OVERDUE}
+            exp_annotations:
+              summary: The certificate of listener OVERDUE on a expires within 14 days.
+              description: Renew it. See docs/operate/credentials.md#certificates.
+          - exp_labels: {severity: warning, instance: older-release, listener: DUE}
+            exp_annotations:
+              summary: The certificate of listener DUE on older-release expires within 14 days.
+              description: Renew it. See docs/operate/credentials.md#certificates.

@@ -121,7 +121,8 @@ func (s *s3) client(ctx context.Context, pool http.RoundTripper, region string) 
 	if err != nil {
 		return nil, err
 	}
-	core.SetS3EnableDualstack(false) // AWS's own clients default to this, and VPC endpoints rely on it.
+	// minio-go builds Amazon's host names anew. VPC endpoints need the plain name, and IPv6 needs the dual-stack name.
+	core.SetS3EnableDualstack(strings.Contains(s.endpoint.Hostname(), "dualstack."))
 	return core, nil
 }
 

@@ -43,6 +43,8 @@ func TestAddressing(t *testing.T) {
 		{"store.invalid", "virtual", "bucket.store.invalid/"},
 		{fips, "auto", "bucket." + fips + "/"},
 		{fips, "path", fips + "/bucket/"},
+		{"s3.us-east-1.amazonaws.com", "auto", "bucket.s3.us-east-1.amazonaws.com/"},
+		{"s3.dualstack.us-east-1.amazonaws.com", "auto", "bucket.s3.dualstack.us-east-1.amazonaws.com/"},
 	} {
 		cfg := configFor("http://" + c.host)
 		cfg.Addressing = c.addressing

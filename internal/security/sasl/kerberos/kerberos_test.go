@@ -209,6 +209,18 @@ func TestReadsConfigurationsAsJavaDoes(t *testing.T) {
 	}
 }
 
+func TestKDCsAreLookedUpInTheDNSByDefault(t *testing.T) {
+	for setting, want := range map[string]bool{"": true, "dns_lookup_kdc = false": false, "dns_lookup_kdc = on": true} {
+		path := filepath.Join(t.TempDir(), "krb5.conf")
+		check(t, os.WriteFile(path, []byte("[libdefaults]\ndefault_realm = A\n"+setting), 0o600))
+		conf, _, err := loadRealms(path)
+		check(t, err)
+		if got := conf.LibDefaults.DNSLookupKDC; got != want {
+			t.Errorf("with %q, the lookup is %v", setting, got)
+		}
+	}
+}
+
 func FuzzProfile(f *testing.F) {
 	f.Add("[realms]\nA = { kdc = a }\nB =\n{\nx = {\n}\n}*\n}")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -38,7 +38,8 @@ func loadRealms(path string) (*krb5.Config, []finding.Finding, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	defaults, skipped := "[libdefaults]\n", []finding.Finding(nil)
+	// Unlike gokrb5, MIT Kerberos and Java by default look for a realm's KDCs in the DNS if the file lists none.
+	defaults, skipped := "[libdefaults]\ndns_lookup_kdc = true\n", []finding.Finding(nil)
 	seen := make(map[string]bool) // as in Java, the first value of a key counts
 	for _, r := range relations {
 		key := strings.ToLower(r.path[len(r.path)-1])

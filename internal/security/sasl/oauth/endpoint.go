@@ -71,7 +71,7 @@ func (c Config) endpoint(key string) (*endpoint, error) {
 
 func (e *endpoint) String() string { return urlsecret.Hide(e.url.String()) }
 
-// get returns the content of the file or resource.
+// get returns the key set in the file or resource.
 func (e *endpoint) get(ctx context.Context) ([]byte, error) {
 	if e.client == nil {
 		return readFile(e.path)
@@ -80,15 +80,16 @@ func (e *endpoint) get(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	status, body, err := e.do(request)
+	// Kubernetes offers its keys only with the media type of RFC 7517.
+	status, body, err := e.do(request, "application/json, application/jwk-set+json")
 	if err == nil && status != http.StatusOK {
 		return nil, fmt.Errorf("HTTP status %d", status)
 	}
 	return body, err
 }
 
-func (e *endpoint) do(request *http.Request) (status int, body []byte, err error) {
-	request.Header.Set("Accept", "application/json")
+func (e *endpoint) do(request *http.Request, mediaTypes string) (status int, body []byte, err error) {
+	request.Header.Set("Accept", mediaTypes)
 	request.Header.Set("Cache-Control", "no-cache")
 	response, err := e.client.Do(request)
 	if failed, ok := errors.AsType[*url.Error](err); ok {

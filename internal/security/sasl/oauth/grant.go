@@ -107,7 +107,7 @@ func (g *grant) request() (token renew.Credential[string], temporary bool, err e
 	if g.assertion == nil {
 		request.SetBasicAuth(g.clientID, g.clientSecret)
 	}
-	status, body, err := g.provider.do(request)
+	status, body, err := g.provider.do(request, "application/json")
 	if err != nil {
 		return token, true, err
 	}

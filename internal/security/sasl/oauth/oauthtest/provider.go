@@ -97,6 +97,9 @@ func (p *Provider) Token(subject string, overrides map[string]any) string {
 	return token
 }
 
+// keySetType is the only media type in which Kubernetes offers its keys.
+const keySetType = "application/jwk-set+json"
+
 func (p *Provider) serve(w http.ResponseWriter, r *http.Request) {
 	counter := &p.TokenRequests
 	if r.URL.Path == "/keys" {
@@ -108,7 +111,10 @@ func (p *Provider) serve(w http.ResponseWriter, r *http.Request) {
 	switch id, secret, _ := r.BasicAuth(); {
 	case p.Down.Load():
 		w.WriteHeader(http.StatusServiceUnavailable)
+	case r.URL.Path == "/keys" && r.Header.Get("Accept") == "application/json":
+		w.WriteHeader(http.StatusNotAcceptable)
 	case r.URL.Path == "/keys":
+		w.Header().Set("Content-Type", keySetType)
 		response = json.RawMessage(p.KeySet())
 	case secret != Secret || r.PostFormValue("grant_type") != "client_credentials":
 		w.WriteHeader(http.StatusUnauthorized)
