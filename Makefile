@@ -150,10 +150,15 @@ compare: build ## klamm against Apache Kafka, the last release and the floor, in
 	$(if $(ONLY),,bin/compare mirror -json bin/compare-mirror.json)
 	$(if $(ONLY),,bin/compare many-cores -json bin/compare-many-cores.json)
 
-lint: ## format, vet, staticcheck
+# Code that is only type-checked compiles faster without optimizations.
+UNOPTIMIZED := '-gcflags=all=-N -l -dwarf=false'
+
+lint: ## format, vet and staticcheck, and type checks for macOS and Windows
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "not formatted (go tool gofumpt -w .):"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet -tags integration ./...
 	GOGC=300 $(GO) tool staticcheck -tags integration ./...
+	GOOS=darwin GOARCH=arm64 $(GO) vet $(UNOPTIMIZED) -tags integration ./...
+	GOOS=windows $(GO) build $(UNOPTIMIZED) . ./admin ./cmd/klamm
 
 vuln: ## known vulnerabilities in the code that klamm calls; VULNDB is the database's URL
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -db '$(VULNDB)' ./...

@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
+
+	"github.com/klamm/klamm/integration/internal/linux"
 )
 
 // laggingLoad runs live traffic beside a consumer that reads an old topic from disk.
@@ -62,7 +63,7 @@ func evictTopic(dir, topic string) error {
 		}
 		defer f.Close()
 		found = true
-		return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+		return linux.Evict(f)
 	})
 	if err == nil && !found {
 		return fmt.Errorf("%s has no segment of topic %s", dir, topic)

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/strace"
 )
@@ -45,7 +46,7 @@ func (n *Node) MountVolume(bytes int64) {
 	for _, dir := range n.LogDirs() {
 		old := filepath.Join(n.dir, "unmounted-"+filepath.Base(dir))
 		check.NoError(n.t, errors.Join(os.MkdirAll(dir, 0o755), os.Rename(dir, old), os.Mkdir(dir, 0o755)))
-		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", bytes)); err != nil {
+		if err := linux.MountTmpfs(dir, fmt.Sprint("size=", bytes)); err != nil {
 			check.SkipUnavailable(n.t, "only root may mount a volume: %v", err)
 		}
 		n.t.Cleanup(func() {

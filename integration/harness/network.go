@@ -18,6 +18,7 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/delaylink"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/protocol"
 )
@@ -179,7 +180,7 @@ func (n *Network) device(name string) string { return fmt.Sprint(name, "-", n.nu
 func (n *Network) add(id int32) {
 	n.t.Helper()
 	keeper := exec.Command("sleep", "infinity")
-	keeper.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	keeper.SysProcAttr = linux.ChildInNewNetwork()
 	check.NoError(n.t, keeper.Start())
 	n.t.Cleanup(func() {
 		_ = keeper.Process.Kill()

@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sys/unix"
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/checkout"
 	"github.com/klamm/klamm/integration/internal/freeport"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/rawconn"
 	"github.com/klamm/klamm/integration/internal/watchdog"
@@ -397,15 +397,8 @@ func (n *Node) Signal(s syscall.Signal) {
 	if s != syscall.SIGSTOP {
 		return
 	}
-	for {
-		// WNOWAIT leaves the exit status for cmd.Wait.
-		err := unix.Waitid(unix.P_PID, n.cmd.Process.Pid, nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil)
-		if err == nil {
-			return
-		}
-		if !errors.Is(err, unix.EINTR) {
-			n.t.Fatalf("wait for the node to stand still: %v", err)
-		}
+	if err := linux.AwaitStop(n.cmd.Process.Pid); err != nil {
+		n.t.Fatalf("wait for the node to stand still: %v", err)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/linux"
 )
 
 // answer is what the reader types at every prompt: to confirm a plan, and as each new password.
@@ -38,7 +39,8 @@ func openTerminal(t *testing.T, runner ...string) *terminal {
 	term := &terminal{t: t, dir: t.TempDir(), scratch: t.TempDir()}
 	words := append(runner, "bash")
 	cmd := exec.Command(words[0], words[1:]...)
-	cmd.Dir, cmd.SysProcAttr = term.dir, &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.Dir, cmd.SysProcAttr = term.dir, linux.Child()
+	cmd.SysProcAttr.Setpgid = true
 	cmd.Env = append(cmd.Environ(), "XDG_DATA_HOME="+t.TempDir(), "XDG_CONFIG_HOME="+t.TempDir(), "WORK="+term.scratch)
 	input, err := cmd.StdinPipe()
 	check.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
@@ -25,7 +26,7 @@ func smallVolume(t *testing.T) *harness.Node {
 	n := configure(t)
 	data := n.Data()
 	check.NoError(t, os.Mkdir(data, 0o755))
-	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, "size=50m"); err != nil {
+	if err := linux.MountTmpfs(data, "size=50m"); err != nil {
 		check.SkipUnavailable(t, "only root may mount a volume: %v", err)
 	}
 	t.Cleanup(func() {

@@ -15,8 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/internal/base/wait"
 )
 
@@ -95,7 +94,7 @@ func (e *Engine) Dial(ctx context.Context, network, address string) (net.Conn, e
 		return nil, err
 	}
 	defer func() {
-		if unix.Setns(int(own.Fd()), unix.CLONE_NEWNET) == nil { // otherwise the thread ends with this goroutine
+		if linux.EnterNetwork(own) == nil { // otherwise the thread ends with this goroutine
 			runtime.UnlockOSThread()
 		}
 		own.Close()
@@ -105,7 +104,7 @@ func (e *Engine) Dial(ctx context.Context, network, address string) (net.Conn, e
 		return nil, err
 	}
 	defer engines.Close()
-	if err := unix.Setns(int(engines.Fd()), unix.CLONE_NEWNET); err != nil {
+	if err := linux.EnterNetwork(engines); err != nil {
 		return nil, err
 	}
 	return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(ip, port))

@@ -12,12 +12,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/internal/base/kubeapi"
 	"github.com/klamm/klamm/internal/security/certs/certstest"
 )
@@ -138,7 +138,7 @@ func (c *Cluster) daemon(name string, args ...string) {
 	check.NoError(c.t, err)
 	defer log.Close()
 	cmd := exec.Command(harness.Need(c.t, name, Install), args...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, linux.Child()
 	check.NoError(c.t, cmd.Start())
 	c.t.Cleanup(func() {
 		_ = cmd.Process.Kill() // fails only if it has exited

@@ -13,9 +13,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/internal/base/kubeapi"
 	"github.com/klamm/klamm/internal/base/wait"
 )
@@ -76,7 +76,7 @@ func (p *pod) runInSandbox(ctx context.Context) (phase string, err error) {
 		}
 	}
 	p.sandbox = exec.Command("sleep", "infinity")
-	p.sandbox.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	p.sandbox.SysProcAttr = linux.ChildInNewNetwork()
 	if err := p.sandbox.Start(); err != nil {
 		return "Failed", err
 	}

@@ -8,12 +8,12 @@ import (
 	"net/http"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
@@ -75,7 +75,7 @@ func launch(ctx context.Context, cmd *exec.Cmd, address string, log io.Writer) (
 	if err != nil {
 		return nil, err
 	}
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, linux.Child()
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}

@@ -9,10 +9,9 @@ import (
 	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/internal/remote/objectstore"
 	"github.com/klamm/klamm/internal/remote/objectstore/backend"
@@ -132,7 +131,7 @@ func (s *Server) Freeze() {
 	s.t.Helper()
 	nodelog.Fault(s.t)
 	check.NoError(s.t, s.cmd.Process.Signal(syscall.SIGSTOP))
-	check.NoError(s.t, unix.Waitid(unix.P_PID, s.cmd.Process.Pid, new(unix.Siginfo), unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil))
+	check.NoError(s.t, linux.AwaitStop(s.cmd.Process.Pid))
 }
 
 // Thaw ends a Freeze.
