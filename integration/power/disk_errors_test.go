@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/requests"
@@ -38,8 +38,8 @@ func startOnThinVolume(t *testing.T, fs loopdisk.FileSystem) *thinVolume {
 	nodelog.Fault(t)
 	cluster := harness.ConfiguredCluster(t, harness.Klamm, 1, "metadata.log.dir="+t.TempDir(), "klamm.scrub.bytes.per.second=0", withoutCheckpoints)
 	v := &thinVolume{node: cluster.Nodes[0], pool: t.TempDir()}
-	check.NoError(t, syscall.Mount("tmpfs", v.pool, "tmpfs", 0, fmt.Sprint("size=", volumeBytes+20<<20)))
-	t.Cleanup(func() { check.NoError(t, syscall.Unmount(v.pool, syscall.MNT_DETACH)) })
+	check.NoError(t, linux.MountTmpfs(v.pool, fmt.Sprint("size=", volumeBytes+20<<20)))
+	t.Cleanup(func() { check.NoError(t, linux.Detach(v.pool)) })
 	v.disk = clustertest.MountDiskOf(t, v.node, fs, v.pool, volumeBytes)
 	v.node.Format()
 	cluster.Restart()
@@ -109,41 +109,6 @@ func TestOldErrorOfAnotherProgramFailsNoLog(t *testing.T) {
 			return strings.Contains(v.node.Log(), "syncfs")
 		})
 		v.awaitHealthy()
-	})
-}
-
-func TestVolumeThatIsMountedAgainIsAnOutage(t *testing.T) {
-	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
-		s := startSite(t, fs, 1, withoutCheckpoints)
-		clustertest.CreateOnAll(s.World, "orders", 1)
-		s.writeAroundRest("orders")
-		s.Commit("billing", "orders", 200)
-		s.writeBack(offsetsTopic)
-		s.machines[0].Kill()
-		check.NoError(t, s.machines[0].disk.Cut()) // The boot ID stays.
-		s.Restart()
-		s.awaitReplicas()
-
-		s.mustEndAt("orders", 100)
-		s.write("orders", 1001, 1200)
-		check.Equal(t, "the group's offset", s.Committed("billing"), 100)
-		s.mustReportLoss("orders", 100, 100)
-	})
-}
-
-func TestNewBindMountIsNoOutage(t *testing.T) {
-	onEachFileSystem(t, func(t *testing.T, fs loopdisk.FileSystem) {
-		s := startSite(t, fs, 1)
-		m := s.machines[0]
-		clustertest.CreateOnAll(s.World, "orders", 1)
-		s.writeAroundRest("orders")
-		m.Kill()
-		m.Wrap("unshare", "--mount", "sh", "-ec", `mount --bind "$0" "$0"; mount -t sysfs sysfs /sys || true; exec "$@"`, m.Data())
-		s.Restart()
-		s.awaitReplicas()
-		s.mustEndAt("orders", 200)
-		s.awaitHealthy()
-		check.Contains(t, string(check.ReadFile(t, m.Data("klamm.boot"))), `"mount":"`+string(fs))
 	})
 }
 

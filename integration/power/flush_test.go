@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sys/unix"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 	"github.com/klamm/klamm/integration/internal/txntest"
 )
@@ -40,9 +40,8 @@ func isWritten(t *testing.T, path string) bool {
 	f, err := os.Open(path)
 	check.NoError(t, err)
 	defer f.Close()
-	var pages unix.Cachestat_t
-	err = unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &pages, 0)
-	return err == nil && pages.Dirty == 0 && pages.Writeback == 0
+	dirty, writing, err := linux.UnwrittenPages(f)
+	return err == nil && dirty == 0 && writing == 0
 }
 
 func TestTurningOnFlushModeAfterACutDoesNotHideTheLoss(t *testing.T) {

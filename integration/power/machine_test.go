@@ -12,6 +12,7 @@ import (
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/clustertest"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
 
@@ -32,10 +33,10 @@ func newMachine(t *testing.T, fs loopdisk.FileSystem, n *harness.Node) *machine 
 	t.Helper()
 	// In memory, the image is quick to copy, and does not outlive a test that is killed.
 	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, ""); err != nil {
+	if err := linux.MountTmpfs(dir, ""); err != nil {
 		check.SkipUnavailable(t, "cannot mount a tmpfs for the disk's image: %v", err)
 	}
-	t.Cleanup(func() { check.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
+	t.Cleanup(func() { check.NoError(t, linux.Detach(dir)) })
 	disk := clustertest.MountDisk(t, n, fs, dir)
 	m := &machine{Node: n, t: t, disk: disk, bootIDFile: filepath.Join(dir, "boot_id")}
 	m.changeBootID()

@@ -9,11 +9,11 @@ import (
 	"os/exec"
 	"runtime"
 	"slices"
-	"syscall"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
 	"github.com/klamm/klamm/integration/internal/check"
+	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
 )
 
@@ -51,12 +51,17 @@ func runInNamespaces() (exitCode int) {
 func inNamespaces(words ...string) *exec.Cmd {
 	cmd := exec.Command("unshare", append([]string{"--mount", "--pid", "--mount-proc", "--kill-child"}, words...)...)
 	cmd.Env = append(os.Environ(), insideEnv+"=1")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = linux.Child()
 	return cmd
 }
 
 // onEachFileSystem runs a test on ext4 and on XFS.
 func onEachFileSystem(t *testing.T, test func(*testing.T, loopdisk.FileSystem)) {
+	t.Helper()
+	onFileSystems(t, []loopdisk.FileSystem{loopdisk.Ext4, loopdisk.XFS}, test)
+}
+
+func onFileSystems(t *testing.T, fileSystems []loopdisk.FileSystem, test func(*testing.T, loopdisk.FileSystem)) {
 	t.Helper()
 	harness.Soak(t)
 	harness.NotInProduction(t, "combined nodes with one disk")
@@ -64,7 +69,7 @@ func onEachFileSystem(t *testing.T, test func(*testing.T, loopdisk.FileSystem)) 
 		check.SkipUnavailable(t, "%v", errNoNamespaces)
 	}
 	t.Parallel()
-	for _, fs := range []loopdisk.FileSystem{loopdisk.Ext4, loopdisk.XFS} {
+	for _, fs := range fileSystems {
 		t.Run(string(fs), func(t *testing.T) {
 			t.Parallel()
 			test(t, fs)

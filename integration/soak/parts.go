@@ -213,6 +213,13 @@ var parts = []part{
 		steps:    fixed(feature("install").except(topicctlTests)),
 	},
 	{
+		name:    "arm64",
+		purpose: "The binary for arm64 under QEMU: the tutorial, the codecs, a kill, and a cluster with a node on amd64",
+		covers:  "protocol/batch, storage/vfs, and other code that depends on the processor",
+		// Without KLAMM_SOAK, the package builds no release files.
+		steps: fixed(step{packages: []string{"./integration/install"}, flags: []string{"-tags=integration"}, run: "^TestARM64", args: []string{"-arm64"}}),
+	},
+	{
 		name:    "limits",
 		purpose: "Bad clients, and nodes at their limits",
 		covers:  "protocol/server, protocol/batch, broker/api",
@@ -238,7 +245,7 @@ var parts = []part{
 	},
 	{
 		name:    "power",
-		purpose: "Power cuts on real ext4 and XFS",
+		purpose: "Power cuts on real ext4 and XFS, new mounts, and a volume that ignores case",
 		covers:  "syncs in storage, elections and losses in controller/decide and broker/replica, internal/logfile/producer, the coordinators",
 		steps:   fixed(withNodes("power").withFlags("-parallel=4")),
 	},

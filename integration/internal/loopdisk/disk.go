@@ -1,6 +1,6 @@
 // Package loopdisk provides real file systems on loop devices, and cuts their power.
 //
-// A Disk is a sparse image with ext4 or XFS. The image receives only what the kernel has written
+// A Disk is a sparse image with a file system. The image receives only what the kernel has written
 // to the device, so a copy of it is what a machine would find after a power loss.
 //
 // The package needs Linux and root. It uses only loop devices that it has attached, and the kernel
@@ -25,8 +25,11 @@ type FileSystem string
 
 // The supported file systems.
 const (
-	Ext4 FileSystem = "ext4"
-	XFS  FileSystem = "xfs"
+	Ext4  FileSystem = "ext4"
+	XFS   FileSystem = "xfs"
+	Btrfs FileSystem = "btrfs"
+	// ExFAT ignores case. It is mounted through FUSE, because few kernels include it.
+	ExFAT FileSystem = "exfat"
 )
 
 var formats = map[FileSystem]struct {
@@ -37,7 +40,9 @@ var formats = map[FileSystem]struct {
 	// By default, a small ext4 has small blocks, and the kernel initializes it in the background.
 	Ext4: {"e2fsprogs", []string{"-q", "-b", "4096", "-E", "lazy_itable_init=0,lazy_journal_init=0"}, ""},
 	// After a cut, another mount namespace may still hold the original, which has the same UUID.
-	XFS: {"xfsprogs", []string{"-q"}, "nouuid"},
+	XFS:   {"xfsprogs", []string{"-q"}, "nouuid"},
+	Btrfs: {"btrfs-progs", []string{"-q"}, ""},
+	ExFAT: {"exfatprogs and exfat-fuse", nil, ""},
 }
 
 // Config describes a Disk.
@@ -63,7 +68,7 @@ type Disk struct {
 func New(cfg Config) (*Disk, error) {
 	format, ok := formats[cfg.FileSystem]
 	if !ok {
-		return nil, fmt.Errorf("unknown file system %q: use %s or %s", cfg.FileSystem, Ext4, XFS)
+		return nil, fmt.Errorf("unknown file system %q", cfg.FileSystem)
 	}
 	mkfs, err := exec.LookPath("mkfs." + string(cfg.FileSystem))
 	if err != nil {

@@ -16,7 +16,12 @@ func (d *Disk) mount() error {
 	}
 	defer device.Close()
 	fs := d.cfg.FileSystem
-	if err := unix.Mount(device.Name(), d.cfg.Dir, string(fs), 0, formats[fs].mountOptions); err != nil {
+	if fs == ExFAT {
+		err = run("mount.exfat-fuse", device.Name(), d.cfg.Dir)
+	} else {
+		err = unix.Mount(device.Name(), d.cfg.Dir, string(fs), 0, formats[fs].mountOptions)
+	}
+	if err != nil {
 		return fmt.Errorf("mount %s as %s on %s: %w", device.Name(), fs, d.cfg.Dir, err)
 	}
 	d.device = filepath.Base(device.Name())
