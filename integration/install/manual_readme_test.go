@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/integration/harness"
@@ -18,10 +19,10 @@ func TestReadmeStartsANodeWithItsConsole(t *testing.T) {
 	harness.Need(t, "curl", "apt-get install curl")
 	t.Parallel()
 	steps := stepsOf(t, "../README.md", "")
-	commands := steps[0].script
-	named := regexp.MustCompile(`^make run .* on (\S+), .* at (\S+)\nmake test .*$`).FindStringSubmatch(commands)
+	check.Equal(t, "the README's commands", strings.TrimSpace(steps[0].script), "make run\nmake test")
+	named := regexp.MustCompile("`make run` .* on (\\S+), .* at (\\S+)\\.").FindStringSubmatch(string(check.ReadFile(t, checkout+"/README.md")))
 	if named == nil {
-		t.Fatalf("the README has other commands:\n%s", commands)
+		t.Fatal("the README does not name the addresses of make run")
 	}
 	makefile, err := filepath.Abs(checkout + "/Makefile")
 	check.NoError(t, err)
