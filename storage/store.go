@@ -46,6 +46,9 @@ type StoreConfig struct {
 	RecoveryPointInterval time.Duration
 	LogStartInterval      time.Duration
 	HighWatermarkInterval time.Duration
+	// SkipIdleWrites leaves out a checkpoint of the high watermarks if none has changed. That write is how an idle
+	// store notices a failed disk.
+	SkipIdleWrites bool
 	// RetentionInterval is the time between two retention passes. A shorter interval frees disk
 	// space sooner, but each pass checks every log. log.retention.check.interval.ms.
 	RetentionInterval time.Duration

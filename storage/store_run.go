@@ -214,7 +214,11 @@ func (s *Store) checkpointHighWatermarks(offsets iter.Seq2[protocol.TopicPartiti
 	all := collect(offsets)
 	sorted, changed := byDir(s, all), false
 	s.eachDir(func(d *Dir) error {
-		changed = changed || !d.hasHighWatermarks(sorted[d])
+		isSaved := d.hasHighWatermarks(sorted[d])
+		changed = changed || !isSaved
+		if isSaved && s.cfg.SkipIdleWrites {
+			return nil
+		}
 		return d.saveHighWatermarks(sorted[d])
 	})
 	if changed {

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"maps"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +20,18 @@ func TestOnlyUnchangedHighWatermarksOfManyLogsSkipCheckpoints(t *testing.T) {
 	expectEqual(t, "the ticks to skip without one", r.store.checkpointHighWatermarks(maps.All(offsets)), 2)
 	expectEqual(t, "the saved high watermark", r.store.HighWatermark(tp("t", 0)), 1)
 	expectEqual(t, "that of a missing log", r.store.HighWatermark(tp("t", 1)), 0)
+}
+
+func TestStoreCanSkipItsIdleWrites(t *testing.T) {
+	r := fullReplica(t)
+	r.store.cfg.SkipIdleWrites = true
+	for offset := range int64(2) {
+		r.store.checkpointHighWatermarks(maps.All(map[protocol.TopicPartition]int64{tp("t", 0): 1 + offset}))
+		expectEqual(t, "the saved high watermark", r.store.HighWatermark(tp("t", 0)), 1+offset)
+	}
+	failOps(r.mem, "create", "", syscall.EIO)
+	r.store.checkpointHighWatermarks(maps.All(map[protocol.TopicPartition]int64{tp("t", 0): 2}))
+	check(t, r.owner.Err())
 }
 
 func TestRunForgetsIdleProducers(t *testing.T) {

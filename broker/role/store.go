@@ -35,7 +35,7 @@ func (r *role) openStore(ctx context.Context, img *metadata.Image, dynamic confi
 	cfg.RecoveryThreads = dynamic.RecoveryThreads
 	cfg.RecoveryPointInterval = settings.CheckpointInterval
 	cfg.LogStartInterval = settings.StartOffsetInterval
-	cfg.HighWatermarkInterval = settings.HighWatermarkInterval
+	cfg.HighWatermarkInterval, cfg.SkipIdleWrites = settings.HighWatermarkInterval, r.SkipIdleWrites
 	cfg.ExpireInterval = settings.ProducerExpirationCheck
 	cfg.RetentionInterval = settings.RetentionInterval
 	cfg.InitialTaskDelay = max(settings.InitialTaskDelay, time.Millisecond)

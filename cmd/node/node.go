@@ -74,6 +74,7 @@ func newNode(cfg *config.Config, opts Options) *node {
 	n := &node{opts: opts, ready: make(chan struct{}), quorumStage: make(chan *host.Stage, 1)}
 	n.Config, n.Static, n.Budget, n.Listeners = cfg, config.FromMap(cfg.Static), opts.claimBudget(), n
 	n.Log, n.RequestLog, n.LogLevel = opts.Log, telemetry.LimitRepeats(opts.Log), opts.logLevel()
+	n.SkipIdleWrites = opts.SkipIdleWrites
 	n.bound.byAddress = maps.Clone(opts.Bound)
 	n.uses = &useReporter{n: n, changed: make(chan struct{}, 1)}
 	n.authorization.loaded = make(chan struct{})

@@ -22,6 +22,8 @@ type Options struct {
 	Bound map[string]net.Listener
 	// Ready, if set, is called once the node serves. It must not block.
 	Ready func()
+	// SkipIdleWrites is storage.StoreConfig.SkipIdleWrites, for a node on a laptop.
+	SkipIdleWrites bool
 	// Guest is set for a node that shares its process with other code.
 	Guest *Guest
 }

@@ -10,7 +10,9 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
@@ -45,6 +47,18 @@ func (n *Node) declareSignal(s syscall.Signal) {
 	case syscall.SIGKILL, syscall.SIGSTOP:
 		nodelog.Fault(n.t)
 	}
+}
+
+// AwaitNoWrites waits until none of the node's files changes for some time.
+func (n *Node) AwaitNoWrites(quiet time.Duration) {
+	n.t.Helper()
+	digest, since := n.digestFiles(), time.Now()
+	check.Eventually(n.t, 10*quiet, "the node writes nothing", func() bool {
+		if now := n.digestFiles(); now != digest {
+			digest, since = now, time.Now()
+		}
+		return time.Since(since) > quiet
+	})
 }
 
 // digestFiles returns a hash of the names, sizes and modification times in the node's subdirectories. That

@@ -140,6 +140,14 @@ func TestDev(t *testing.T) {
 	}
 }
 
+func TestIdleDevelopmentNodeWritesNothing(t *testing.T) {
+	t.Parallel()
+	n := harness.StartDev(t)
+	clustertest.CreateTopic(n.World(), "greetings", 1)
+	clustertest.Write(n.World(), "greetings", clustertest.Sample(10))
+	n.AwaitNoWrites(6 * time.Second) // The high watermarks are due every 5 s.
+}
+
 // TestMetadataDump: our own dump reads a directory and a checkpoint.
 func TestMetadataDump(t *testing.T) {
 	t.Parallel()

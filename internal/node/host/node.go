@@ -37,6 +37,8 @@ type Node struct {
 	// Dirs are all directories of the node. The first holds the metadata log.
 	Dirs   []*storage.Dir
 	Budget resources.Budget
+	// SkipIdleWrites is storage.StoreConfig.SkipIdleWrites.
+	SkipIdleWrites bool
 
 	Log zerolog.Logger
 	// RequestLog limits repeated messages. It is for what clients or peers can cause at any rate.

@@ -76,6 +76,8 @@ func Configure(spec Spec) (_ *Setup, err error) {
 		{"listeners", broker.String() + "," + controller.String()},
 		{"advertised.listeners", advertised.String()},
 		{"controller.listener.names", controller.Name},
+		// No follower needs no-op records, and their syncs would keep a laptop's disk awake.
+		{"metadata.max.idle.interval.ms", "0"},
 		// No other broker can hold a replica.
 		{"offsets.topic.replication.factor", "1"},
 		{"transaction.state.log.replication.factor", "1"},

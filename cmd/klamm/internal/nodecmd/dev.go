@@ -87,10 +87,11 @@ func runDev(ctx context.Context, version string, flags serverFlags, out io.Write
 		}
 	}
 	err = serve(ctx, setup.Config, node.Options{
-		Log:     log,
-		Version: version,
-		Bound:   setup.Bound,
-		Ready:   func() { greet(out, version, setup.Config, consoleURL) },
+		Log:            log,
+		Version:        version,
+		Bound:          setup.Bound,
+		SkipIdleWrites: true,
+		Ready:          func() { greet(out, version, setup.Config, consoleURL) },
 	})
 	if errors.Is(err, protocol.ErrUnsupportedVersion) && lacksRemoteDir(setup.Config) {
 		return fmt.Errorf("the node in %s uses tiered storage or a backup; start it with the same --remote-dir as before, or give --data another directory", data)
