@@ -54,6 +54,12 @@ func TestNewBindMountIsNoOutage(t *testing.T) {
 	})
 }
 
+// mountAnew loses nothing. It copies the image, because the namespaces of other tests may keep the old mount alive.
+func (m *machine) mountAnew() {
+	m.t.Helper()
+	check.NoError(m.t, errors.Join(m.disk.Rest(), m.disk.Cut()))
+}
+
 // This is a pod that runs out of memory at each start, and is then replaced.
 func TestKillsDuringTheStartAreNoOutage(t *testing.T) {
 	onFileSystems(t, withKnownMounts, func(t *testing.T, fs loopdisk.FileSystem) {
@@ -69,12 +75,13 @@ func TestKillsDuringTheStartAreNoOutage(t *testing.T) {
 			func() bool { return len(check.Glob(t, m.Data(".kafka_cleanshutdown"))) == 0 },
 			func() bool { return strings.Contains(m.Log(), "was not shut down cleanly") },
 		} {
-			check.NoError(t, m.disk.Remount())
+			m.mountAnew()
 			m.Launch()
 			s.Await("the broker loads its logs", isLoading)
 			m.Kill()
 		}
-		check.NoError(t, errors.Join(os.Rename(topicID+".saved", topicID), m.disk.Remount()))
+		check.NoError(t, os.Rename(topicID+".saved", topicID))
+		m.mountAnew()
 		s.Restart()
 		s.awaitReplicas()
 		s.mustEndAt("orders", 100)

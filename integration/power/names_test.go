@@ -9,10 +9,12 @@ import (
 
 	"github.com/klamm/klamm/integration/internal/check"
 	"github.com/klamm/klamm/integration/internal/loopdisk"
+	"github.com/klamm/klamm/integration/internal/nodelog"
 )
 
 func TestTopicThatDiffersInCaseLosesNothing(t *testing.T) {
 	onFileSystems(t, []loopdisk.FileSystem{loopdisk.ExFAT}, func(t *testing.T, fs loopdisk.FileSystem) {
+		nodelog.Expect(t, "cannot hold Orders-0")
 		s := startSite(t, fs, 1)
 		// Each record rolls a segment, and so goes to whichever directory has the path.
 		s.klamm("topic create orders --config segment.ms=1")

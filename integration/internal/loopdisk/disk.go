@@ -100,8 +100,12 @@ func (d *Disk) Rest() error { return withFile(d.cfg.Dir, syncFileSystem) }
 // WriteBack makes the contents of some files durable, as the kernel does when their dirty pages
 // expire. The contents of other files stay in the page cache.
 func (d *Disk) WriteBack(paths ...string) error {
+	write := writePages
+	if d.cfg.FileSystem == Btrfs { // There, the sync of one file commits nothing of the others.
+		write = (*os.File).Sync
+	}
 	for _, path := range paths {
-		if err := withFile(path, writePages); err != nil {
+		if err := withFile(path, write); err != nil {
 			return err
 		}
 	}
