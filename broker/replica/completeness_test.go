@@ -67,6 +67,15 @@ func TestReportSaysWhatMayHaveHappenedToALog(t *testing.T) {
 			h.epoch = served
 		}, state: logreport.Whole},
 		"a removed log": {stop: func(h *hosted) { h.shutDown(h.epoch); removeLog(h) }, state: logreport.Incomplete, reached: 2},
+		"a removed log, and a crash once the checkpoints have forgotten it": {stop: func(h *hosted) {
+			h.shutDown(h.epoch)
+			removeLog(h)
+			served := h.epoch
+			h.startWith(h.image)
+			h.cutPower()
+			removeLog(h) // as if another missing log had been created first
+			h.epoch = served
+		}, state: logreport.Incomplete},
 		"a log that no checkpoint names": {
 			stop:  func(h *hosted) { h.kill(); removeLog(h) },
 			state: logreport.Incomplete | logreport.NeverCreated,
