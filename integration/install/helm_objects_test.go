@@ -194,7 +194,7 @@ func TestHelmChartRestartsAContainerWhoseMemoryIsResized(t *testing.T) {
 	for version, want := range map[string]string{"1.32.0": "", "1.33.1-eks-1": "memory RestartContainer"} {
 		objects := renderObjects(t, "--set=quorum=split,console.enabled=true", "--kube-version="+version)
 		for _, key := range []string{controllerSet, brokerSet, "Deployment/klamm-console"} {
-			policy := func(field string) string { return objects[key].pod("containers", 0, "resizePolicy", 0, field) }
+			policy := func(field string) string { return objects[key].pod("spec", "containers", 0, "resizePolicy", 0, field) }
 			check.Equal(t, key+" on "+version, strings.TrimSpace(policy("resourceName")+" "+policy("restartPolicy")), want)
 		}
 	}
