@@ -28,8 +28,8 @@ func (s *Store) checkOwnName(d *Dir, tp protocol.TopicPartition) error {
 	if i := slices.IndexFunc(entries, func(e vfs.Entry) bool { return strings.EqualFold(e.Name, name) }); i >= 0 {
 		other = entries[i].Name
 	}
-	return fmt.Errorf("the log directory %s cannot hold %s beside %s, because %w. Delete the topic %s and choose another name, "+
-		"or use a case-sensitive volume", d.path, name, other, errNameConflict, tp.Topic)
+	return fmt.Errorf("the log directory %s cannot hold %s beside %s, because %w. Delete whichever of the two topics you do not need, "+
+		"or keep their replicas on different volumes; if a move has brought them together, cancel it", d.path, name, other, errNameConflict)
 }
 
 const errNameConflict = unopenedError("its volume does not tell the two names apart")

@@ -306,6 +306,9 @@ func (m *Manager) MoveTo(tp protocol.TopicPartition, p *Partition, path string) 
 		return nil
 	}
 	future, err := dirs.CreateFuture(tp, to)
+	if errors.Is(err, protocol.ErrKafkaStorageError) { // The response has no room for the cause.
+		m.log.Warn().Err(err).Str("topic", tp.Topic).Int32("partition", tp.Partition).Msg("cannot begin to move a replica")
+	}
 	if err != nil {
 		return err
 	}
