@@ -37,9 +37,9 @@
 //
 //   - Memory that a user keeps: 32 bytes for each sampled partition and about 100 for each topic, 0.6 MiB of
 //     charts, their confirmations, and connections to each broker.
-//   - Charts: the 1,100 that were shown last, or 100 for each user. Each has 360 samples, one every --sample-
-//     interval (10 s), or a sixth as often for a user who has loaded no page for 5 minutes. The console takes 4
-//     samples at a time.
+//   - Charts: the 1,100 that were shown last, or 100 for each user. Each has 360 samples, one every
+//     --sample-interval (10 s), or a sixth as often for a user who has loaded no page for 5 minutes. The console
+//     takes 4 samples at a time.
 //   - Changes in the timeline: the newest that fit into about 64 MiB. With --login, the last two users have 16 MiB
 //     each, and any other reads the log again. Older states are read from the cluster on demand.
 //   - Pages being built at once: 8, of which 2 read records; for one user, 3 and 1. Further requests wait. If a

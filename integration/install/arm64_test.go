@@ -60,7 +60,7 @@ func TestARM64FollowsTheTutorial(t *testing.T) {
 func startOnARM64(t *testing.T, emulatedNodes, nodes int) *harness.World {
 	t.Helper()
 	program := emulated(t)
-	cluster := harness.ConfiguredCluster(t, harness.Klamm, nodes)
+	cluster := harness.ConfiguredCluster(t, harness.Klamm, nodes, fmt.Sprint("offsets.topic.replication.factor=", nodes))
 	for i, n := range cluster.Nodes {
 		if i < emulatedNodes {
 			n.Use(program)
