@@ -85,6 +85,30 @@ func (s *Store) ShortLogs() map[protocol.TopicPartition]int64 {
 	return short
 }
 
+// recordMissingLogs adds the logs that only a directory's checkpoints still know to the record of the previous process.
+// The first new log and a shutdown both erase them from the checkpoints. After a start that ends early, they would
+// then seem never to have existed.
+func (s *Store) recordMissingLogs() {
+	missing := s.MissingLogs()
+	for _, d := range s.dirs {
+		var lost []protocol.TopicPartition
+		for tp := range missing {
+			if d.Err() == nil && d.remembers(tp) && !s.Unopened(tp) {
+				lost = append(lost, tp)
+			}
+		}
+		if len(lost) == 0 {
+			continue
+		}
+		if record, ok := d.BootRecord(); ok {
+			record.AddMissing(lost)
+			if err := record.Write(d.fs, d.path); err != nil {
+				s.log.Warn().Err(err).Str("path", d.path).Msg("cannot record the missing logs; a crash during this start can hide their loss")
+			}
+		}
+	}
+}
+
 // MissingLogs returns the ShortLogs that have no log at all.
 func (s *Store) MissingLogs() map[protocol.TopicPartition]bool {
 	missing := map[protocol.TopicPartition]bool{}

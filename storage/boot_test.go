@@ -57,6 +57,20 @@ func TestShortLogsEndBelowACheckpoint(t *testing.T) {
 	}
 }
 
+func TestOpeningAStoreRecordsItsMissingLogs(t *testing.T) {
+	// A replica without its topic ID stays unopened, and has lost nothing.
+	for removed, want := range map[string]bool{"/d/t-0": true, "/d/t-0/" + checkpoint.PartitionMetadataFile: false} {
+		r := fullReplica(t)
+		check(t, r.owner.SaveBoot(Boot{"b", 1}))
+		closeStore(t, r.store, 1)
+		check(t, r.mem.RemoveAll(removed))
+		r.open(r.mem)
+		record, _ := bootfile.Read(r.mem.Crash(nil), "/d")
+		expectEqual(t, "is missing without "+removed, record.WasMissing(tp("t", 0)), want)
+		expectEqual(t, "the shutdown is still known", record.IsSynced && record.BrokerEpoch == 1, true)
+	}
+}
+
 func TestListOfFlushedTopicsNeverOutlivesAFailedChange(t *testing.T) {
 	r := emptyReplica(t)
 	listed := func() string { return fmt.Sprint(openDirs(t, r.mem.Crash(nil), "/d")[0].FlushedTopics()) }

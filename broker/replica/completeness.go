@@ -38,8 +38,6 @@ type startup struct {
 	mounts  map[*storage.Dir]string
 	flushed map[*storage.Dir]storage.FlushedTopics
 	reached map[protocol.TopicPartition]int64
-	// missing is storage.Store.MissingLogs.
-	missing map[protocol.TopicPartition]bool
 
 	// unconfirmed holds the unconfirmed replicas.
 	unconfirmed partitionSet[origin]
@@ -62,7 +60,7 @@ type startup struct {
 func (s *startup) read(logs *storage.Store) {
 	s.boots, s.flushed = map[*storage.Dir]bootfile.Record{}, map[*storage.Dir]storage.FlushedTopics{}
 	s.mounts, s.exceptions = map[*storage.Dir]string{}, map[*storage.Dir]int{}
-	s.reached, s.missing, s.recorded = logs.ShortLogs(), logs.MissingLogs(), make(chan struct{})
+	s.reached, s.recorded = logs.ShortLogs(), make(chan struct{})
 	for _, d := range logs.Dirs() {
 		if d.Err() != nil {
 			continue
@@ -100,11 +98,11 @@ func (r *storeRecovery) keptAllWrites(d *storage.Dir, p *Partition) bool {
 	cleanEpoch, clean := d.CleanShutdown()
 	boot, ok := r.startup.boots[d]
 	switch {
-	case previous.PreviousEpoch < 0, r.startup.missing[p.tp]:
+	case previous.PreviousEpoch < 0:
 		return false
 	case !ok: // Kafka and older releases record no boot
 		return clean && cleanEpoch == previous.PreviousEpoch
-	case boot.BrokerEpoch < previous.PreviousEpoch, boot.Excepts(p.topicID, p.tp.Partition):
+	case boot.BrokerEpoch < previous.PreviousEpoch, boot.Excepts(p.topicID, p.tp.Partition), boot.WasMissing(p.tp):
 		return false
 	}
 	return r.startup.wasShutDown(d) || r.hasSamePageCache(d, p)
@@ -193,37 +191,14 @@ func (r *storeRecovery) saveBoots() {
 }
 
 func (r *storeRecovery) noteOrigins(plan plan, img *metadata.Image) {
-	var missing []string
 	for _, s := range plan.changed {
 		p := s.partition
-		if r.startup.missing[p.tp] {
-			missing = append(missing, bootfile.ReplicaName(p.topicID, p.tp.Partition))
-		}
 		o := origin{reached: r.startup.reached[p.tp]}
 		if !r.hasLog(p) {
 			o.newDirectory = !repair.IsWithdrawn(s.after, p.local) && !directoryOnline(img, s.after, p.local)
 			o.neverWritten = !o.newDirectory && o.reached == 0
 		}
 		r.startup.unconfirmed.add(p, o)
-	}
-	if len(missing) > 0 {
-		r.exceptFromPreviousBoots(missing)
-	}
-}
-
-// exceptFromPreviousBoots adds replicas to the exceptions in the records of the previous process. The first new
-// log erases all missing logs from the checkpoints. After a crash, the others would then seem never to have existed.
-func (r *storeRecovery) exceptFromPreviousBoots(replicas []string) {
-	defer r.writes.begin().Add(-1)
-	for _, d := range r.logs.Dirs() {
-		record, ok := r.startup.boots[d]
-		if !ok {
-			continue
-		}
-		record.Except = slices.Compact(slices.Sorted(slices.Values(slices.Concat(record.Except, replicas))))
-		if err := d.SaveBootRecord(record); err != nil {
-			r.log.Warn().Err(err).Msg("cannot record the missing logs; a crash during this start can hide their loss")
-		}
 	}
 }
 
@@ -264,7 +239,7 @@ func (r *storeRecovery) completeness(p *Partition, log *storage.Log, config *Top
 		return logreport.Whole
 	case o.newDirectory:
 		return logreport.Incomplete | logreport.NewDirectory
-	case log.Incomplete():
+	case log.Incomplete(), r.startup.boots[log.Dir()].WasMissing(p.tp): // A crash may have preceded the mark.
 		return logreport.Incomplete
 	case r.keptAllWrites(log.Dir(), p), r.syncedAllWrites(log.Dir(), p.topicID):
 		return logreport.Whole

@@ -76,6 +76,16 @@ func TestReportSaysWhatMayHaveHappenedToALog(t *testing.T) {
 			removeLog(h) // as if another missing log had been created first
 			h.epoch = served
 		}, state: logreport.Incomplete},
+		"a removed log, and a kill before its successor is marked": {stop: func(h *hosted) {
+			h.shutDown(h.epoch)
+			removeLog(h)
+			served := h.epoch
+			h.start()
+			_, err := h.store.Create(protocol.TopicPartition{Topic: "t"}, firstTopic, nil)
+			noError(h.t, err)
+			h.kill()
+			h.epoch = served
+		}, state: logreport.Incomplete},
 		"a log that no checkpoint names": {
 			stop:  func(h *hosted) { h.kill(); removeLog(h) },
 			state: logreport.Incomplete | logreport.NeverCreated,

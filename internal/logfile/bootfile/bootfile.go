@@ -20,7 +20,8 @@ type Record struct {
 	// BootID is vfs.BootID. Mount is from MountOf, and is empty in the files of earlier releases.
 	BootID, Mount string
 	BrokerEpoch   protocol.BrokerEpoch
-	// Except holds the sorted results of ReplicaName for the logs that were not known to be whole.
+	// Except holds the sorted results of ReplicaName for the logs that were not known to be whole. A later
+	// process adds the names of the partitions whose logs it has found missing.
 	Except []string
 	// IsKafka is set if the process was Kafka's, and klamm storage migrate node has written the record.
 	IsKafka bool
@@ -121,6 +122,24 @@ func (r Record) Excepts(topic protocol.UUID, partition int32) bool {
 		return false
 	}
 	_, found := slices.BinarySearch(r.Except, ReplicaName(topic, partition))
+	return found
+}
+
+// AddMissing adds partitions whose logs are missing to the exceptions. Only their names are known.
+func (r *Record) AddMissing(partitions []protocol.TopicPartition) {
+	for _, tp := range partitions {
+		r.Except = append(r.Except, tp.String())
+	}
+	slices.Sort(r.Except)
+	r.Except = slices.Compact(r.Except)
+}
+
+// WasMissing reports whether AddMissing has added a partition.
+func (r Record) WasMissing(tp protocol.TopicPartition) bool {
+	if len(r.Except) == 0 {
+		return false
+	}
+	_, found := slices.BinarySearch(r.Except, tp.String())
 	return found
 }
 
