@@ -64,7 +64,7 @@ func (n *Node) Fill(leave int64) (free func()) {
 	for _, dir := range n.LogDirs() {
 		var stat syscall.Statfs_t
 		check.NoError(n.t, syscall.Statfs(dir, &stat))
-		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, int64(stat.Bavail)*stat.Bsize-leave), 0o644); !errors.Is(err, syscall.ENOSPC) {
+		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, int64(stat.Bavail)*int64(stat.Bsize)-leave), 0o644); !errors.Is(err, syscall.ENOSPC) {
 			check.NoError(n.t, err)
 		}
 	}

@@ -45,7 +45,7 @@ func left(t *testing.T, n *harness.Node) int64 {
 	t.Helper()
 	var stat syscall.Statfs_t
 	check.NoError(t, syscall.Statfs(n.Data(), &stat))
-	return int64(stat.Bavail) * stat.Bsize
+	return int64(stat.Bavail) * int64(stat.Bsize)
 }
 
 // TestB152TightVolume: with large segments and many partitions the disk filled

@@ -3,9 +3,13 @@ package linux
 import (
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
+
+// SendMore are the flags of sendmsg for data that more follows.
+const SendMore = unix.MSG_MORE | unix.MSG_NOSIGNAL
 
 // Child returns the attributes of a process that is killed when the thread that has started it ends.
 func Child() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
@@ -43,4 +47,18 @@ func UnwrittenPages(f *os.File) (dirty, writing uint64, err error) {
 	var pages unix.Cachestat_t
 	err = unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &pages, 0)
 	return pages.Dirty, pages.Writeback, err
+}
+
+// NewTicker returns a timerfd that first expires after a delay, which must be positive.
+func NewTicker(delay, interval time.Duration) (*os.File, error) {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		return nil, os.NewSyscallError("timerfd_create", err)
+	}
+	times := unix.ItimerSpec{Interval: unix.NsecToTimespec(int64(interval)), Value: unix.NsecToTimespec(int64(delay))}
+	if err := unix.TimerfdSettime(fd, 0, &times, nil); err != nil {
+		unix.Close(fd)
+		return nil, os.NewSyscallError("timerfd_settime", err)
+	}
+	return os.NewFile(uintptr(fd), "timerfd"), nil
 }

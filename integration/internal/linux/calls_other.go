@@ -6,9 +6,12 @@ import (
 	"errors"
 	"os"
 	"syscall"
+	"time"
 )
 
 // The functions are described in calls_linux.go.
+
+const SendMore = 0
 
 func Child() *syscall.SysProcAttr { return new(syscall.SysProcAttr) }
 
@@ -23,3 +26,4 @@ func MountTmpfs(_, _ string) error                               { return errors
 func Detach(string) error                                        { return errors.ErrUnsupported }
 func Evict(*os.File) error                                       { return errors.ErrUnsupported }
 func UnwrittenPages(*os.File) (dirty, writing uint64, err error) { return 0, 0, errors.ErrUnsupported }
+func NewTicker(_, _ time.Duration) (*os.File, error)             { return nil, errors.ErrUnsupported }

@@ -10,10 +10,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 func TestMain(m *testing.M) {
@@ -35,8 +36,8 @@ func provokeRuntime() {
 	for range 40 {
 		garbage = make([]byte, 1<<20)
 	}
-	pause := syscall.NsecToTimeval(15e6)
-	_, _ = syscall.Select(0, nil, nil, nil, &pause)
+	pause := unix.NsecToTimeval(15e6)
+	_, _ = unix.Select(0, nil, nil, nil, &pause)
 }
 
 // chooseAmongEquals reports the outcomes of selects whose cases are all ready at once.
