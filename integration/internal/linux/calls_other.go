@@ -26,4 +26,5 @@ func MountTmpfs(_, _ string) error                               { return errors
 func Detach(string) error                                        { return errors.ErrUnsupported }
 func Evict(*os.File) error                                       { return errors.ErrUnsupported }
 func UnwrittenPages(*os.File) (dirty, writing uint64, err error) { return 0, 0, errors.ErrUnsupported }
-func NewTicker(_, _ time.Duration) (*os.File, error)             { return nil, errors.ErrUnsupported }
+
+func NewTicker(_, _ time.Duration) (*os.File, error) { return nil, errors.ErrUnsupported }
