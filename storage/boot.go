@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 
 	"github.com/klamm/klamm/internal/logfile/bootfile"
@@ -66,15 +67,7 @@ func (d *Dir) createRecoveryPoints() error {
 func (s *Store) ShortLogs() map[protocol.TopicPartition]int64 {
 	reached := map[protocol.TopicPartition]int64{}
 	for _, d := range s.dirs {
-		d.checkpoint.Lock()
-		for _, offsets := range d.checkpointsLocked() {
-			for tp, offset := range *offsets {
-				if offset > reached[tp] {
-					reached[tp] = offset
-				}
-			}
-		}
-		d.checkpoint.Unlock()
+		d.raiseToCheckpoints(reached)
 	}
 	short := map[protocol.TopicPartition]int64{} // a map keeps the memory of deleted entries
 	for tp, offset := range reached {
@@ -85,28 +78,51 @@ func (s *Store) ShortLogs() map[protocol.TopicPartition]int64 {
 	return short
 }
 
-// recordMissingLogs adds the logs that only a directory's checkpoints still know to the record of the previous process.
-// The first new log and a shutdown both erase them from the checkpoints. After a start that ends early, they would
-// then seem never to have existed.
-func (s *Store) recordMissingLogs() {
-	missing := s.MissingLogs()
-	for _, d := range s.dirs {
-		var lost []protocol.TopicPartition
-		for tp := range missing {
-			if d.Err() == nil && d.remembers(tp) && !s.Unopened(tp) {
-				lost = append(lost, tp)
-			}
-		}
-		if len(lost) == 0 {
-			continue
-		}
-		if record, ok := d.BootRecord(); ok {
-			record.AddMissing(lost)
-			if err := record.Write(d.fs, d.path); err != nil {
-				s.log.Warn().Err(err).Str("path", d.path).Msg("cannot record the missing logs; a crash during this start can hide their loss")
+// raiseToCheckpoints sets the offset of each partition to the highest offset that a checkpoint has for it.
+func (d *Dir) raiseToCheckpoints(reached map[protocol.TopicPartition]int64) {
+	d.checkpoint.Lock()
+	defer d.checkpoint.Unlock()
+	for _, offsets := range d.checkpointsLocked() {
+		for tp, offset := range *offsets {
+			if offset > reached[tp] {
+				reached[tp] = offset
 			}
 		}
 	}
+}
+
+// recordMissingLogs adds the logs that only a directory's checkpoints still know to the record of the previous process.
+// After a start that ends early, they would otherwise seem never to have existed. The checkpoints cannot keep the
+// entries, because a new log of the same name would inherit their offsets.
+func (s *Store) recordMissingLogs(d *Dir) error {
+	record, ok := d.BootRecord()
+	if !ok {
+		return nil
+	}
+	missing := map[string]int64{}
+	for name, offset := range record.Missing {
+		// The entry ends when the operator has put the whole log back.
+		tp, _ := parseDirName(name)
+		if l, ok := s.Get(tp); !ok || l.LEO() < offset {
+			missing[name] = offset
+		}
+	}
+	reached := map[protocol.TopicPartition]int64{}
+	d.raiseToCheckpoints(reached)
+	for tp, offset := range reached {
+		if _, ok := s.Get(tp); !ok && !s.Unopened(tp) {
+			missing[tp.String()] = max(missing[tp.String()], offset)
+		}
+	}
+	if maps.Equal(missing, record.Missing) {
+		return nil
+	}
+	record.Missing = missing
+	err := record.Write(d.fs, d.path)
+	if err != nil {
+		s.log.Warn().Err(err).Str("path", d.path).Msg("cannot record the missing logs; a crash during this start can hide their loss")
+	}
+	return err
 }
 
 // MissingLogs returns the ShortLogs that have no log at all.

@@ -71,6 +71,24 @@ func TestOpeningAStoreRecordsItsMissingLogs(t *testing.T) {
 	}
 }
 
+func TestLogStaysMissingUntilAllItsRecordsAreBack(t *testing.T) {
+	const aside = "/d/t-0.0123456789abcdef0123456789abcdef-stray"
+	for removedBytes, want := range map[int]bool{0: false, 10: true} {
+		r := fullReplica(t)
+		check(t, r.owner.SaveBoot(Boot{"b", 1}))
+		closeStore(t, r.store, 1)
+		r.edit(20, func(p []byte) []byte { return p[:len(p)-removedBytes] })
+		check(t, r.mem.Rename("/d/t-0", aside))
+		r.open(r.mem)
+		closeStore(t, r.store, -1)
+		check(t, r.mem.Rename(aside, "/d/t-0"))
+		check(t, r.mem.Remove("/d/.kafka_cleanshutdown"))
+		r.open(r.mem)
+		record, _ := r.owner.BootRecord()
+		expectEqual(t, fmt.Sprint("is missing without ", removedBytes, " bytes"), record.WasMissing(tp("t", 0)), want)
+	}
+}
+
 func TestListOfFlushedTopicsNeverOutlivesAFailedChange(t *testing.T) {
 	r := emptyReplica(t)
 	listed := func() string { return fmt.Sprint(openDirs(t, r.mem.Crash(nil), "/d")[0].FlushedTopics()) }

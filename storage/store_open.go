@@ -67,7 +67,7 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 		}
 		return nil, err
 	}
-	s.recordMissingLogs()
+	s.eachDir(s.recordMissingLogs)
 	s.eachDir(s.checkpointCleaner)
 	s.eachDir(s.createDecidedStarts)
 	return s, nil

@@ -86,6 +86,16 @@ func TestReportSaysWhatMayHaveHappenedToALog(t *testing.T) {
 			h.kill()
 			h.epoch = served
 		}, state: logreport.Incomplete},
+		"a log that is put back after an early shutdown": {stop: func(h *hosted) {
+			const aside = "/data/t-0.0123456789abcdef0123456789abcdef-stray"
+			served := h.epoch
+			h.shutDown(served)
+			noError(h.t, h.fs.Rename("/data/t-0", aside))
+			h.start()
+			h.shutDown(-1)
+			noError(h.t, h.fs.Rename(aside, "/data/t-0"))
+			h.epoch = served
+		}, state: logreport.Whole},
 		"a log that no checkpoint names": {
 			stop:  func(h *hosted) { h.kill(); removeLog(h) },
 			state: logreport.Incomplete | logreport.NeverCreated,

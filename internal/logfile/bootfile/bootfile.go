@@ -20,9 +20,11 @@ type Record struct {
 	// BootID is vfs.BootID. Mount is from MountOf, and is empty in the files of earlier releases.
 	BootID, Mount string
 	BrokerEpoch   protocol.BrokerEpoch
-	// Except holds the sorted results of ReplicaName for the logs that were not known to be whole. A later
-	// process adds the names of the partitions whose logs it has found missing.
+	// Except holds the sorted results of ReplicaName for the logs that were not known to be whole.
 	Except []string
+	// Missing is set by a later process. It has the directory names of the logs that the process has found missing,
+	// each with an offset that the log had reached.
+	Missing map[string]int64
 	// IsKafka is set if the process was Kafka's, and klamm storage migrate node has written the record.
 	IsKafka bool
 	// CheckedCopies is set by the releases that keep klamm's copies of the checkpoints up to date.
@@ -43,6 +45,7 @@ type stored struct {
 	CheckedCopies bool                 `json:"checkedCopies"`
 	Mount         string               `json:"mount,omitempty"`
 	IsSynced      bool                 `json:"synced,omitempty"`
+	Missing       map[string]int64     `json:"missing,omitempty"`
 	// With Limited, BrokerEpoch is −1, so that an earlier release trusts no log.
 	Limited *limited `json:"limited,omitempty"`
 }
@@ -59,7 +62,10 @@ func Read(fsys vfs.FS, dir string) (_ Record, ok bool) {
 	if data, err := sidefile.Boot.Read(fsys, dir); err != nil || json.Unmarshal(data, &s) != nil {
 		return Record{}, false
 	}
-	r := Record{BootID: s.BootID, Mount: s.Mount, BrokerEpoch: s.BrokerEpoch, CheckedCopies: s.CheckedCopies, IsSynced: s.IsSynced}
+	r := Record{
+		BootID: s.BootID, Mount: s.Mount, BrokerEpoch: s.BrokerEpoch,
+		CheckedCopies: s.CheckedCopies, IsSynced: s.IsSynced, Missing: s.Missing,
+	}
 	if l := s.Limited; l != nil {
 		r.BrokerEpoch, r.Except, r.IsKafka = l.BrokerEpoch, l.Except, l.IsKafka
 	}
@@ -68,7 +74,10 @@ func Read(fsys vfs.FS, dir string) (_ Record, ok bool) {
 
 // Write durably replaces the record of a log directory.
 func (r Record) Write(fsys vfs.FS, dir string) error {
-	s := stored{BootID: r.BootID, Mount: r.Mount, BrokerEpoch: r.BrokerEpoch, CheckedCopies: r.CheckedCopies, IsSynced: r.IsSynced}
+	s := stored{
+		BootID: r.BootID, Mount: r.Mount, BrokerEpoch: r.BrokerEpoch,
+		CheckedCopies: r.CheckedCopies, IsSynced: r.IsSynced, Missing: r.Missing,
+	}
 	if len(r.Except) > 0 || r.IsKafka {
 		s.BrokerEpoch, s.Limited = -1, &limited{r.BrokerEpoch, r.Except, r.IsKafka}
 	}
@@ -125,22 +134,9 @@ func (r Record) Excepts(topic protocol.UUID, partition int32) bool {
 	return found
 }
 
-// AddMissing adds partitions whose logs are missing to the exceptions. Only their names are known.
-func (r *Record) AddMissing(partitions []protocol.TopicPartition) {
-	for _, tp := range partitions {
-		r.Except = append(r.Except, tp.String())
-	}
-	slices.Sort(r.Except)
-	r.Except = slices.Compact(r.Except)
-}
-
-// WasMissing reports whether AddMissing has added a partition.
+// WasMissing reports whether Missing names a partition.
 func (r Record) WasMissing(tp protocol.TopicPartition) bool {
-	if len(r.Except) == 0 {
-		return false
-	}
-	_, found := slices.BinarySearch(r.Except, tp.String())
-	return found
+	return len(r.Missing) > 0 && r.Missing[tp.String()] > 0
 }
 
 // SharesPageCache reports whether a process with this boot ID and mount sees the recorded process's unsynced writes.
