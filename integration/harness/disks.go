@@ -14,6 +14,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/linux"
 	"github.com/klamm/klamm/integration/internal/nodelog"
 	"github.com/klamm/klamm/integration/internal/strace"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // Segments returns the paths of a replica's log files, in order.
@@ -62,9 +63,9 @@ func (n *Node) Fill(leave int64) (free func()) {
 	n.t.Helper()
 	nodelog.Fault(n.t)
 	for _, dir := range n.LogDirs() {
-		var stat syscall.Statfs_t
-		check.NoError(n.t, syscall.Statfs(dir, &stat))
-		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, int64(stat.Bavail)*int64(stat.Bsize)-leave), 0o644); !errors.Is(err, syscall.ENOSPC) {
+		_, usable, err := vfs.Space(vfs.OS(), dir)
+		check.NoError(n.t, err)
+		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, usable-leave), 0o644); !errors.Is(err, syscall.ENOSPC) {
 			check.NoError(n.t, err)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/klamm/klamm/integration/internal/requests"
 	"github.com/klamm/klamm/protocol"
 	"github.com/klamm/klamm/protocol/batch"
+	"github.com/klamm/klamm/storage/vfs"
 )
 
 // smallVolume is a node whose log directory is on a volume of 50 MiB.
@@ -43,9 +44,9 @@ func smallVolume(t *testing.T) *harness.Node {
 
 func left(t *testing.T, n *harness.Node) int64 {
 	t.Helper()
-	var stat syscall.Statfs_t
-	check.NoError(t, syscall.Statfs(n.Data(), &stat))
-	return int64(stat.Bavail) * int64(stat.Bsize)
+	_, usable, err := vfs.Space(vfs.OS(), n.Data())
+	check.NoError(t, err)
+	return usable
 }
 
 // TestB152TightVolume: with large segments and many partitions the disk filled

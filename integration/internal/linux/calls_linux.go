@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SendMore are the flags of sendmsg for data that more follows.
+// SendMore holds the flags that tell sendmsg that more data follows.
 const SendMore = unix.MSG_MORE | unix.MSG_NOSIGNAL
 
 // Child returns the attributes of a process that is killed when the thread that has started it ends.
