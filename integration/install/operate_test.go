@@ -22,7 +22,7 @@ import (
 func operate(klamm cli) {
 	t := klamm.t
 	harness.PrivateLoopback(t)
-	const bootstrap = "localhost:19092,localhost:29092"
+	const bootstrap = "localhost:9191,localhost:9192"
 	do := func(args ...string) string {
 		t.Helper()
 		return klamm.run(append(args, "-b", bootstrap)...)
@@ -33,7 +33,7 @@ func operate(klamm cli) {
 		nodes = append(nodes, klamm.startNode(clusterID, id))
 	}
 	for id := 1; id <= 3; id++ {
-		klamm.awaitReady(fmt.Sprintf("localhost:%d9404", id))
+		klamm.awaitReady(fmt.Sprintf("localhost:939%d", id))
 	}
 
 	do("topic", "create", "orders", "-p", "12", "-r", "3", "-c", "min.insync.replicas=2")
@@ -56,7 +56,7 @@ func operate(klamm cli) {
 
 	stopLoad := klamm.load(bootstrap, "orders")
 	klamm.startNode(clusterID, 4)
-	klamm.awaitReady("localhost:49404")
+	klamm.awaitReady("localhost:9394")
 	do("cluster", "rebalance", "--yes")
 	if held := replicasByBroker(klamm, bootstrap); held[4] == 0 {
 		t.Fatalf("after the rebalance, the brokers have %v replicas", held)
@@ -78,12 +78,13 @@ func operate(klamm cli) {
 }
 
 // startNode formats and starts a node. The first three are also the controllers.
+// Its ports are below the range from which the kernel gives ports to outgoing connections.
 func (c cli) startNode(clusterID string, id int) *harness.Process {
 	c.t.Helper()
 	dir := c.t.TempDir()
-	roles, listeners := "broker", fmt.Sprintf("PLAINTEXT://localhost:%d9092", id)
+	roles, listeners := "broker", fmt.Sprintf("PLAINTEXT://localhost:919%d", id)
 	if id <= 3 {
-		roles, listeners = "broker,controller", listeners+fmt.Sprintf(",CONTROLLER://localhost:%d9093", id)
+		roles, listeners = "broker,controller", listeners+fmt.Sprintf(",CONTROLLER://localhost:929%d", id)
 	}
 	file := filepath.Join(dir, "server.properties")
 	writeFile(c.t, file, fmt.Sprintf(`node.id=%d
@@ -91,8 +92,8 @@ process.roles=%s
 listeners=%s
 log.dirs=%s/data
 controller.listener.names=CONTROLLER
-controller.quorum.voters=1@localhost:19093,2@localhost:29093,3@localhost:39093
-klamm.metrics.listener=localhost:%[1]d9404
+controller.quorum.voters=1@localhost:9291,2@localhost:9292,3@localhost:9293
+klamm.metrics.listener=localhost:939%[1]d
 `, id, roles, listeners, dir))
 	c.run("storage", "format", "-c", file, "-t", clusterID)
 	return c.start(fmt.Sprint("node ", id), "server", file)
