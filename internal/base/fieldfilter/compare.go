@@ -35,6 +35,8 @@ const (
 type operand struct {
 	kind operandKind
 	text []byte
+	// timeUnit is set if a schema says that a number is a time since 1970.
+	timeUnit time.Duration
 }
 
 func (o operand) isNull() bool { return o.kind == keywordKind && string(o.text) == "null" }
@@ -42,17 +44,17 @@ func (o operand) isNull() bool { return o.kind == keywordKind && string(o.text) 
 // operandOf takes a missing field as null.
 func operandOf(value []byte) operand {
 	if len(value) == 0 {
-		return operand{keywordKind, []byte("null")}
+		return operand{kind: keywordKind, text: []byte("null")}
 	}
 	switch value[0] {
 	case '"':
-		return operand{stringKind, jsonscan.Unquote(value)}
+		return operand{kind: stringKind, text: jsonscan.Unquote(value)}
 	case '{', '[':
-		return operand{containerKind, value}
+		return operand{kind: containerKind, text: value}
 	case 'n', 't', 'f':
-		return operand{keywordKind, value}
+		return operand{kind: keywordKind, text: value}
 	}
-	return operand{numberKind, value}
+	return operand{kind: numberKind, text: value}
 }
 
 // literal is the right side of a comparison, with the number or time that its text spells, if any.
@@ -64,7 +66,7 @@ type literal struct {
 }
 
 func newLiteral(text string, quoted bool, now time.Time) literal {
-	l := literal{operand: operand{stringKind, []byte(text)}, quoted: quoted}
+	l := literal{operand: operand{kind: stringKind, text: []byte(text)}, quoted: quoted}
 	l.number, l.isNumber = parseDecimal(text)
 	if quoted || !l.isNumber {
 		l.period, l.isTime = parsePeriod(text, now)
@@ -110,6 +112,10 @@ func (c *comparison) compare(field operand) (order int, ok bool) {
 		}
 		number, ok := parseDecimal(string(field.text))
 		return number.compare(l.number), ok
+	}
+	if field.kind == numberKind && field.timeUnit > 0 && l.isTime {
+		at, ok := timeOf(field.text, field.timeUnit)
+		return l.period.locate(at), ok
 	}
 	if field.kind == stringKind && l.kind == stringKind {
 		return c.compareStrings(field.text)

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/klamm/klamm/internal/base/jsonscan"
 )
@@ -33,6 +35,8 @@ type Part struct {
 	Data []byte
 	// Encoded is set if Data is in the binary form of a schema, and so cannot be compared.
 	Encoded bool
+	// TimeUnits has the names of the fields whose numbers are times since 1970, each with its unit.
+	TimeUnits map[string]time.Duration
 
 	validated, valid bool
 }
@@ -73,6 +77,9 @@ func (c Condition) Hints() (hints []string) {
 		case each.metFitting.Load() && each.metOther.Load() && each.literal.isTime:
 			hints = append(hints, fmt.Sprintf("the field in %q could not be read as a time in some records; see how they are printed", each.text))
 		case each.metFitting.Load():
+		case each.metNumber.Load() && each.literal.isTime:
+			hints = append(hints, fmt.Sprintf("the field in %q is a number, and no schema says that it is a time; "+
+				"if it has the milliseconds since 1970, compare it with %d", each.text, each.literal.period.start.UnixMilli()))
 		case each.metOther.Load():
 			hints = append(hints, fmt.Sprintf("the field in %q had another type in every record that was compared; see how a record is printed", each.text))
 		case each.metNull.Load():
@@ -127,8 +134,8 @@ type comparison struct {
 	pattern  *Pattern // the compiled literal, for the operator ~
 
 	// These are for Hints.
-	text                          string
-	metFitting, metOther, metNull atomic.Bool
+	text                                     string
+	metFitting, metOther, metNull, metNumber atomic.Bool
 	// metMisordered is set once a number or a time has been ordered by its bytes, in which "99" follows "100".
 	metMisordered atomic.Bool
 }
@@ -144,6 +151,9 @@ func (c *comparison) noteField(field operand, fits bool) {
 	if !met.Load() { // a store for every record would slow down parallel searches
 		met.Store(true)
 	}
+	if !fits && field.kind == numberKind && !c.metNumber.Load() {
+		c.metNumber.Store(true)
+	}
 }
 
 func (c *comparison) evaluate(r *record) Result {
@@ -153,41 +163,54 @@ func (c *comparison) evaluate(r *record) Result {
 	}
 	switch {
 	case part.Data == nil:
-		return ResultOf(c.holdsAt(m, nil, c.path))
+		return ResultOf(c.holdsAt(m, nil, c.path, 0))
 	case len(c.path) == 0 && c.literal.isNull() && !part.isJSON(): // the content does not matter
 		return ResultOf(c.operator == notEqual)
 	case part.Encoded:
 		return Unknown
 	case len(c.path) == 0 && c.wantsText() && !part.isJSONString(): // text such as 1.10 or true is also JSON
-		return ResultOf(c.holds(m, operand{stringKind, part.Data}))
+		return ResultOf(c.holds(m, operand{kind: stringKind, text: part.Data}))
 	case part.isJSON(), len(part.Data) == 0 && len(c.path) > 0:
-		return ResultOf(c.holdsAt(m, bytes.TrimSpace(part.Data), c.path))
+		return ResultOf(c.holdsAt(m, bytes.TrimSpace(part.Data), c.path, part.TimeUnits[c.fieldName()]))
 	case len(c.path) == 0: // keys are often plain text
-		return ResultOf(c.holds(m, operand{stringKind, part.Data}))
+		return ResultOf(c.holds(m, operand{kind: stringKind, text: part.Data}))
 	}
 	return Unknown
 }
 
 func (c *comparison) wantsText() bool { return c.literal.kind == stringKind }
 
-// holdsAt follows a path into JSON. An empty value stands for a missing field.
-func (c *comparison) holdsAt(m *Matcher, value []byte, path []step) bool {
+// fieldName returns the last name in the path, or "".
+func (c *comparison) fieldName() string {
+	for _, s := range slices.Backward(c.path) {
+		if s.kind == memberStep {
+			return s.name
+		}
+	}
+	return ""
+}
+
+// holdsAt follows a path into JSON. An empty value stands for a missing field. The unit is 0 unless a schema
+// says that the field is a time.
+func (c *comparison) holdsAt(m *Matcher, value []byte, path []step, timeUnit time.Duration) bool {
 	if len(path) == 0 {
-		return c.holds(m, operandOf(value))
+		field := operandOf(value)
+		field.timeUnit = timeUnit
+		return c.holds(m, field)
 	}
 	first, rest := path[0], path[1:]
 	if first.kind == memberStep {
-		return c.holdsAt(m, jsonscan.Member(value, first.name), rest)
+		return c.holdsAt(m, jsonscan.Member(value, first.name), rest, timeUnit)
 	}
 	index := 0
 	for element := range jsonscan.Elements(value) {
 		if first.kind == elementStep && index == first.index {
-			return c.holdsAt(m, element, rest)
+			return c.holdsAt(m, element, rest, timeUnit)
 		}
-		if first.kind == anyElementStep && c.holdsAt(m, element, rest) {
+		if first.kind == anyElementStep && c.holdsAt(m, element, rest, timeUnit) {
 			return true
 		}
 		index++
 	}
-	return first.kind == elementStep && c.holdsAt(m, nil, rest)
+	return first.kind == elementStep && c.holdsAt(m, nil, rest, timeUnit)
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 const order = ` {"status": "PAID", "total": 100.50, "id": "9007199254740993", "gift": false, "note": null, "zip": "01067",
@@ -136,7 +137,7 @@ func TestBytesAreNotComparedUnnoticed(t *testing.T) {
 		{`== 31.12.2026`, `"2026-12-31T12:00:00Z"`, False, "another type"},
 		{`> 2h`, `"31.12.2026"`, False, "another type"},
 		{`== 2026-12-31`, `"31.12.2026"`, False, "another type"},
-		{`> 2h`, `1798718400000`, False, "another type"},
+		{`> 2h`, `1798718400000`, False, "no schema says that it is a time"},
 		{`> 10k`, `500`, False, "another type"},
 		{`> 10k`, `"500"`, True, "by their bytes"},
 		{`> "100"`, `"99"`, True, "by their bytes"},
@@ -171,6 +172,28 @@ func TestOneReadableTimeDoesNotHideTheOthers(t *testing.T) {
 	}
 	if hints := condition.Hints(); len(hints) != 1 || !strings.Contains(hints[0], "in some records") {
 		t.Errorf("the hints are %q", hints)
+	}
+}
+
+func TestNumberIsATimeIfItsSchemaSaysSo(t *testing.T) {
+	units := map[string]time.Duration{"ms": time.Millisecond, "us": time.Microsecond, "day": 24 * time.Hour}
+	value := Part{Data: []byte(`{"ms":[1769860800868],"us":-1,"day":20484,"other":1769860800868}`), TimeUnits: units}
+	for text, want := range map[string]Result{
+		"value.ms[*] == 2026-01-31":          True,
+		"value.ms[0] > 2026-01-31T12:00:00Z": True,
+		"value.ms[0] > 2026-01-31T12:00:01Z": False,
+		"value.ms[0] == 1769860800868":       True,
+		"value.us == 1969-12-31":             True,
+		"value.day == 2026-01-31":            True,
+		"value.other == 2026-01-31":          False,
+	} {
+		condition, err := Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := condition.Evaluate(new(Matcher), Part{}, value); got != want {
+			t.Errorf("%s is %d, want %d", text, got, want)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package fieldfilter
 
 import (
+	"strconv"
 	"strings"
 	"time"
 
@@ -72,4 +73,15 @@ func parseTime(text []byte) (_ time.Time, ok bool) {
 	}
 	withoutRegion, _, _ := strings.Cut(string(text), "[") // Java appends one, as in +01:00[Europe/Paris]
 	return grammar.AbsoluteTime(withoutRegion)
+}
+
+// timeOf reads a whole number of units since 1970.
+func timeOf(number []byte, unit time.Duration) (_ time.Time, ok bool) {
+	if unit >= time.Second {
+		count, err := strconv.ParseInt(string(number), 10, 32) // A larger count could overflow.
+		return time.Unix(count*int64(unit/time.Second), 0), err == nil
+	}
+	count, err := strconv.ParseInt(string(number), 10, 64)
+	perSecond := int64(time.Second / unit)
+	return time.Unix(count/perSecond, count%perSecond*int64(unit)), err == nil
 }
