@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
+	"unicode/utf8"
 
 	"github.com/klamm/klamm/internal/base/fieldfilter"
 	"github.com/klamm/klamm/internal/base/grammar"
@@ -17,6 +19,7 @@ import (
 type Filter struct {
 	evaluate  func(*fieldfilter.Matcher, *Record) fieldfilter.Result
 	condition fieldfilter.Condition
+	isText    bool // it searches the text of the key or the value
 }
 
 // Hints says which comparisons of ParseWhere have not met a field of a fitting type in any record so far.
@@ -27,13 +30,22 @@ func (f Filter) Matches(r *Record) bool {
 	return f.evaluate == nil || f.evaluate(new(fieldfilter.Matcher), r) == fieldfilter.True
 }
 
-// evaluateAll returns Unknown if no filter rejects the record, but one cannot read it, and if the matcher has stopped.
-func evaluateAll(m *fieldfilter.Matcher, filters []Filter, r *Record) fieldfilter.Result {
+// evaluate returns Unknown if no filter rejects the record, but a filter cannot read it, and if the matcher has stopped.
+func (s Selection) evaluate(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
 	result := fieldfilter.True
-	for _, f := range filters {
-		if f.evaluate != nil && result != fieldfilter.False {
-			result = min(result, f.evaluate(m, r))
+	for _, f := range s.Filters {
+		if f.evaluate == nil || result == fieldfilter.False {
+			continue
 		}
+		own := f.evaluate(m, r)
+		// The user sees the undecoded text, such as JSON with its spaces, and may search for a part of it.
+		isDecoded := r.DecodedKey != nil || r.DecodedValue != nil
+		if own != fieldfilter.True && s.DecodeOnlyToMatch && f.isText && isDecoded {
+			if f.evaluate(m, new(r.undecoded())) == fieldfilter.True {
+				continue
+			}
+		}
+		result = min(result, own)
 	}
 	if m.Stopped() {
 		return fieldfilter.Unknown
@@ -54,9 +66,16 @@ func ParseWhere(text string) (Filter, error) {
 	}
 	return Filter{condition: condition, evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
 		return condition.Evaluate(m,
-			fieldfilter.Part{Data: r.ReadableKey(), Encoded: r.keyIsEncoded()},
-			fieldfilter.Part{Data: r.ReadableValue(), Encoded: r.valueIsEncoded()})
+			fieldfilter.Part{Data: r.ReadableKey(), Encoded: r.keyIsEncoded(), TimeUnits: r.KeySchema.timeUnits()},
+			fieldfilter.Part{Data: r.ReadableValue(), Encoded: r.valueIsEncoded(), TimeUnits: r.ValueSchema.timeUnits()})
 	}}, nil
+}
+
+func (s *Schema) timeUnits() map[string]time.Duration {
+	if s == nil {
+		return nil
+	}
+	return s.TimeUnits
 }
 
 func (r *Record) keyIsEncoded() bool {
@@ -74,14 +93,45 @@ func (r *Record) mayHaveSchema(data []byte, header string) bool {
 	return len(data) > 0 && (data[0] == 0 || (slices.ContainsFunc(r.Headers, namesSchema) && !json.Valid(data)))
 }
 
-// textFilter returns a filter whose result is Unknown if it finds nothing in a part that failed to decode.
-func textFilter(matches func(*fieldfilter.Matcher, *Record) bool, isEncoded func(*Record) bool) Filter {
-	return Filter{evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
-		found := matches(m, r)
-		if !found && r.DecodeError != "" && isEncoded(r) {
+// describesSchemas is false for a decoder that tells only by DecodeError that it has left a part encoded.
+func (r *Record) describesSchemas() bool { return r.KeySchema != nil || r.ValueSchema != nil }
+
+func (r *Record) keyIsUnread() bool {
+	if r.describesSchemas() {
+		return r.KeySchema != nil && r.DecodedKey == nil
+	}
+	return r.DecodeError != "" && r.keyIsEncoded()
+}
+
+func (r *Record) valueIsUnread() bool {
+	if r.describesSchemas() {
+		return r.ValueSchema != nil && r.DecodedValue == nil
+	}
+	return r.DecodeError != "" && r.valueIsEncoded()
+}
+
+// hasUnreadPart leaves out the parts that may have no schema, because a key that is a number or a hash
+// would otherwise make every search of its topic incomplete.
+func (r *Record) hasUnreadPart() bool {
+	isDoubtful := func(s *Schema) bool { return s != nil && s.IsDoubtful }
+	return (r.keyIsUnread() && !isDoubtful(r.KeySchema)) || (r.valueIsUnread() && !isDoubtful(r.ValueSchema))
+}
+
+// textFilter returns a filter whose result is Unknown if it finds nothing in a part that is not decoded.
+// A filter for binary data compares the stored bytes, and so needs no decoding.
+func textFilter(operand string, matches func(*fieldfilter.Matcher, *Record) bool, isUnread func(*Record) bool) Filter {
+	wanted := grammar.Escapes(operand)
+	isBinary := strings.Contains(wanted, "\x00") || !utf8.ValidString(wanted)
+	return Filter{isText: true, evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
+		switch {
+		case matches(m, r):
+			return fieldfilter.True
+		case isBinary:
+			return fieldfilter.ResultOf(matches(m, new(r.undecoded())))
+		case isUnread(r):
 			return fieldfilter.Unknown
 		}
-		return fieldfilter.ResultOf(found)
+		return fieldfilter.False
 	}}
 }
 
@@ -96,9 +146,10 @@ var filterField = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompi
 func ParseFilter(text string) (Filter, error) {
 	field := filterField().FindStringSubmatch(text)
 	if field == nil {
-		return containing([]byte(grammar.Escapes(text))), nil
+		return containing(text), nil
 	}
-	test, err := parseTest(field[2]+field[4], text[len(field[0]):])
+	operand := text[len(field[0]):]
+	test, err := parseTest(field[2]+field[4], operand)
 	if err != nil {
 		return Filter{}, fmt.Errorf("the filter %q is invalid: %w", text, err)
 	}
@@ -107,12 +158,12 @@ func ParseFilter(text string) (Filter, error) {
 		matches := func(m *fieldfilter.Matcher, r *Record) bool {
 			return test(m, r.ReadableKey()) || testString(m, test, r.DecodedKey)
 		}
-		return textFilter(matches, (*Record).keyIsEncoded), nil
+		return textFilter(operand, matches, (*Record).keyIsUnread), nil
 	case "value":
 		matches := func(m *fieldfilter.Matcher, r *Record) bool {
 			return test(m, r.ReadableValue()) || testString(m, test, r.DecodedValue)
 		}
-		return textFilter(matches, (*Record).valueIsEncoded), nil
+		return textFilter(operand, matches, (*Record).valueIsUnread), nil
 	}
 	return Filter{evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
 		matches := func(h Header) bool { return h.Key == field[3] && test(m, h.Value) }
@@ -151,11 +202,12 @@ func parseTest(operator, operand string) (partTest, error) {
 	return func(m *fieldfilter.Matcher, b []byte) bool { return m.Match(pattern, b) }, nil
 }
 
-func containing(wanted []byte) Filter {
-	text := string(wanted)
+func containing(operand string) Filter {
+	text := grammar.Escapes(operand)
+	wanted := []byte(text)
 	inHeader := func(h Header) bool { return strings.Contains(h.Key, text) || bytes.Contains(h.Value, wanted) }
 	matches := func(_ *fieldfilter.Matcher, r *Record) bool {
 		return bytes.Contains(r.ReadableValue(), wanted) || bytes.Contains(r.ReadableKey(), wanted) || slices.ContainsFunc(r.Headers, inHeader)
 	}
-	return textFilter(matches, func(r *Record) bool { return r.keyIsEncoded() || r.valueIsEncoded() })
+	return textFilter(operand, matches, (*Record).hasUnreadPart)
 }

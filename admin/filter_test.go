@@ -63,7 +63,7 @@ func TestRecordIsUnreadableOnlyIfAFilterNeedsTheUndecodedPart(t *testing.T) {
 				filter, _ := ParseFilter(text)
 				filters = append(filters, filter)
 			}
-			if got := evaluateAll(new(fieldfilter.Matcher), filters, r); got != want {
+			if got := (Selection{Filters: filters}).evaluate(new(fieldfilter.Matcher), r); got != want {
 				t.Errorf("%q: got %d, want %d", texts, got, want)
 			}
 		}

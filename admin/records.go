@@ -95,10 +95,25 @@ type Record struct {
 	DecodedKey   json.RawMessage `json:"decodedKey,omitempty"`
 	DecodedValue json.RawMessage `json:"decodedValue,omitempty"`
 	DecodeError  string          `json:"decodeError,omitempty"`
+	// A Decoder also sets these for each part that has a schema, even if it cannot decode the part.
+	KeySchema   *Schema `json:"-"`
+	ValueSchema *Schema `json:"-"`
 
 	// Truncated is set if the record exceeds Config.ReadLimit, and only its beginning is here.
 	// DecodeError then has the reason.
 	Truncated bool `json:"truncated,omitempty"`
+}
+
+// Schema describes the schema of a key or a value.
+type Schema struct {
+	// ID is the number or the GUID that the record names. It is empty if the record names none.
+	ID string
+	// Format is Avro, Protobuf or JSON Schema, and Name is that of the data's type. Both are empty if unknown.
+	Format, Name string
+	// IsDoubtful is set if the data has not been decoded, and may only look as if it began with an ID.
+	IsDoubtful bool
+	// TimeUnits has the names of the fields whose numbers are times since 1970, each with its unit.
+	TimeUnits map[string]time.Duration
 }
 
 // ReadableKey returns the decoded key, or else the key itself.
@@ -139,4 +154,11 @@ func (r *Record) load(from *kgo.Record) {
 	*r = Record{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset, Timestamp: at, Key: from.Key, Value: from.Value, Headers: headers}
 	r.DecodeError = fetched.Truncation(from)
 	r.Truncated = r.DecodeError != ""
+}
+
+// undecoded returns the record as it was before its decoding, apart from its schemas.
+func (r *Record) undecoded() Record {
+	plain := *r
+	plain.DecodedKey, plain.DecodedValue, plain.DecodeError = nil, nil, ""
+	return plain
 }

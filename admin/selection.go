@@ -28,8 +28,10 @@ type Selection struct {
 
 	Decoder Decoder  // may be nil
 	Filters []Filter // a record must pass all
+	// DecodeOnlyToMatch passes the records on undecoded. A filter then also accepts a record by its undecoded bytes.
+	DecodeOnlyToMatch bool
 	// OnUnreadable, if set, is called for each record that is left out although it may match: a filter
-	// needs a part that failed to decode, or a field of data that is not JSON, or a regular expression
+	// needs a part that the decoder has left encoded, or a field of data that is not JSON, or a regular expression
 	// outlasts Search.MaxTime. It must not keep the record.
 	OnUnreadable func(*Record) `json:"-"`
 }
@@ -95,12 +97,15 @@ func (s Selection) pick(ctx context.Context, fetched []*kgo.Record, limit int, d
 		result := fieldfilter.True
 		if !r.Truncated {
 			firstCheck = time.Time{}
-			result = evaluateAll(matcher, s.Filters, r)
+			result = s.evaluate(matcher, r)
 		}
 		if matcher.Stopped() && ctx.Err() != nil {
 			return nil, 0, ctx.Err()
 		}
 		if result == fieldfilter.True {
+			if s.DecodeOnlyToMatch && !r.Truncated {
+				*r = r.undecoded()
+			}
 			picked, r.Headers = append(picked, *r), nil
 		} else if result == fieldfilter.Unknown && s.OnUnreadable != nil {
 			s.OnUnreadable(r)

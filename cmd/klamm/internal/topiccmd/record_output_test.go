@@ -18,7 +18,7 @@ func TestLargeRecordHasTheSameJSON(t *testing.T) {
 		Headers: []admin.Header{{Key: "\xfe"}, {Key: "h", Value: []byte{}}}, DecodedKey: []byte("1"), DecodedValue: []byte("{}"), DecodeError: "why", Truncated: true,
 	}
 	for field, value := range reflect.ValueOf(r).Fields() {
-		if value.IsZero() {
+		if value.IsZero() && field.Tag.Get("json") != "-" {
 			t.Errorf("the test does not set %s", field.Name)
 		}
 	}
