@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -79,7 +80,7 @@ const (
 // compileAvro checks no more of a schema than the binary encoding depends on. Registries accept
 // names and defaults that the specification forbids.
 func compileAvro(text string, references []reference) (*schema, error) {
-	p := avroParser{named: make(map[avroName]*avroType)}
+	p := avroParser{named: make(map[avroName]*avroType), times: timeFields{}}
 	for _, ref := range references {
 		if _, err := p.parseText(ref.text); err != nil {
 			return nil, fmt.Errorf("%s: %w", ref.name, err)
@@ -89,12 +90,20 @@ func compileAvro(text string, references []reference) (*schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &schema{decode: t.decode, encoder: t.encoder, bytes: p.values * avroSchemaValueBytes}, nil
+	return &schema{
+		format:    "Avro",
+		name:      cmp.Or(t.name.full(), avroKindNames[t.kind]),
+		timeUnits: p.times,
+		decode:    t.decode,
+		encoder:   t.encoder,
+		bytes:     p.values * avroSchemaValueBytes,
+	}, nil
 }
 
 type avroParser struct {
 	named  map[avroName]*avroType
 	values int
+	times  timeFields
 }
 
 func (p *avroParser) parseText(text string) (*avroType, error) {
@@ -103,6 +112,7 @@ func (p *avroParser) parseText(text string) (*avroType, error) {
 		return nil, fmt.Errorf("read the schema: %w", err)
 	}
 	p.values += countValues(v)
+	p.times.collect(v)
 	return p.parse(v, "")
 }
 

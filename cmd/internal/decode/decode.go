@@ -14,11 +14,14 @@ import (
 
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/broker/role"
+	"github.com/klamm/klamm/cmd/internal/jsontree"
 )
 
 // Decoder implements admin.Decoder. It is safe for concurrent use.
 type Decoder struct {
 	registry *registry // nil if there is none
+	// local has the message types of local files by topic. The empty name stands for all other topics.
+	local map[string]localTypes
 	// decoding is held for each key and value, so that concurrent readers share one budget.
 	decoding sync.Mutex
 }
@@ -29,7 +32,7 @@ func New(properties map[string]string) (*Decoder, error) {
 	return &Decoder{registry: r}, err
 }
 
-// HasRegistry reports whether the decoder can read more than the internal topics.
+// HasRegistry reports whether the properties have named a registry.
 func (d *Decoder) HasRegistry() bool { return d.registry != nil }
 
 // Decode implements admin.Decoder.
@@ -46,28 +49,63 @@ func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 		}
 		return nil
 	}
-	if d.registry == nil {
-		return nil
-	}
+	Identify(r) // If the registry fails, the caller still learns which parts have a schema.
+	local := d.localTypesOf(r.Topic)
 	for _, part := range []struct {
 		name, header string
 		data         []byte
+		local        *schema
 		decoded      *json.RawMessage
-	}{{"key", keyHeader, r.Key, &r.DecodedKey}, {"value", valueHeader, r.Value, &r.DecodedValue}} {
-		f, ok := frameOf(part.data, part.header, r.Headers)
-		if !ok {
+		described    **admin.Schema
+	}{
+		{"key", keyHeader, r.Key, local.key, &r.DecodedKey, &r.KeySchema},
+		{"value", valueHeader, r.Value, local.value, &r.DecodedValue, &r.ValueSchema},
+	} {
+		f, isFramed := frameOf(part.data, part.header, r.Headers)
+		s, source := part.local, "the .proto file"
+		var err error
+		switch {
+		case s != nil && isFramed:
+		case s != nil && part.data != nil:
+			f = frame{payload: part.data}
+		case isFramed && d.registry != nil:
+			if s, err = d.registry.schema(ctx, f.schema); err != nil {
+				return err
+			}
+		default:
 			continue
 		}
-		s, err := d.registry.schema(ctx, f.schema)
-		if err != nil {
-			return err
+		if *part.decoded, err = d.decode(s, f); err == nil {
+			*part.described = s.describe(f)
+			continue
 		}
-		if *part.decoded, err = d.decode(s, f); err != nil {
-			*part.decoded = nil
-			r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with schema %s: %s", r.DecodeError, part.name, f.schema, clip(err)), "; ")
+		if part.local == nil {
+			source = "schema " + f.schema.String()
+		} else {
+			*part.described = s.describe(f)
 		}
+		*part.decoded = nil
+		r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with %s: %s", r.DecodeError, part.name, source, clip(err)), "; ")
 	}
 	return nil
+}
+
+// Identify sets the schemas of a record to the IDs that it names. It needs no registry.
+func Identify(r *admin.Record) {
+	r.KeySchema, r.ValueSchema = identify(r.Key, keyHeader, r.Headers), identify(r.Value, valueHeader, r.Headers)
+}
+
+func identify(data []byte, header string, headers []admin.Header) *admin.Schema {
+	// Registries count their IDs from 1 or from 100,001. One hash in 256 begins with a zero byte.
+	const maxLikelyID = 1<<24 - 1
+	const longBytes = 8 // of Java's LongSerializer
+	f, isFramed := frameOf(data, header, headers)
+	isInHeader := f.header != nil
+	if !isFramed || (isInHeader && json.Valid(data)) { // JSON is readable as it is.
+		return nil
+	}
+	mayBeNumber := header == keyHeader && len(data) == longBytes
+	return &admin.Schema{ID: f.schema.String(), IsDoubtful: !isInHeader && (mayBeNumber || f.schema.id > maxLikelyID)}
 }
 
 func (d *Decoder) decode(s *schema, f frame) (json.RawMessage, error) {
@@ -134,6 +172,9 @@ func frameOf(data []byte, header string, headers []admin.Header) (f frame, ok bo
 
 // schema converts between the data of one schema and JSON.
 type schema struct {
+	format, name string
+	timeUnits    map[string]time.Duration
+
 	decode  func(frame) (json.RawMessage, error)
 	encoder func(message string) (encodeFunc, error)
 	// messageName and messageCount are set for Protobuf. The name is empty if the schema lacks the type.
@@ -142,6 +183,29 @@ type schema struct {
 
 	bytes   int       // an estimate of its memory, apart from its text
 	expires time.Time // zero for a usable schema, which never changes
+}
+
+// describe returns what is known of the schema of a key or value.
+func (s *schema) describe(f frame) *admin.Schema {
+	described := &admin.Schema{Format: s.format, Name: s.name, TimeUnits: s.timeUnits}
+	if f.schema != (schemaID{}) {
+		described.ID = f.schema.String()
+	}
+	if s.messageName != nil {
+		described.Name = s.messageName(f)
+	}
+	return described
+}
+
+// compileJSON takes only the title and the times from a JSON Schema, which is therefore usable even if it is invalid.
+func compileJSON(text string) *schema {
+	s := &schema{format: "JSON Schema", decode: decodeJSON, encoder: jsonEncoder}
+	if v, err := jsontree.Parse(text, maxAvroSchemaValues); err == nil {
+		times := timeFields{}
+		times.collect(v)
+		s.name, s.timeUnits, s.bytes = v.MemberText("title"), times, len(text)
+	}
+	return s
 }
 
 func decodeJSON(f frame) (json.RawMessage, error) {

@@ -4,7 +4,7 @@
 // The brokers' own decoders read the internal topics. Other data is decoded if it names a schema in
 // a Confluent-compatible registry: by a zero byte and the schema's ID at its start, or by an ID or
 // a GUID in the header __key_schema_id or __value_schema_id. The schema may be Avro, Protobuf or
-// JSON Schema, and may refer to others.
+// JSON Schema, and may refer to others. Local .proto files can take the registry's place.
 //
 // Data that does not fit its schema stays as it is, with the reason in Record.DecodeError. A
 // registry that does not respond is an error, because a filter would otherwise miss records.

@@ -44,10 +44,11 @@ type part struct {
 	name, header, topicSubject string
 	memory                     int
 
-	found  bool
-	id     int
-	schema *schema
-	encode encodeFunc // nil without a schema
+	found   bool
+	isLocal bool // the schema is a type of a local file, and has no ID
+	id      int
+	schema  *schema
+	encode  encodeFunc // nil without a schema
 	// byMessage has the encoders of the Protobuf message types that copied records have had.
 	byMessage map[string]encodeFunc
 }
@@ -71,11 +72,22 @@ func (d *Decoder) Encoder(ctx context.Context, topic string, key, value Choice) 
 		value:    part{Choice: value, name: "value", header: valueHeader, topicSubject: topic + "-value"},
 	}
 	e.SetMemory(DefaultEncodingMemory)
+	local := d.localTypesOf(topic)
+	e.key.useLocal(local.key)
+	e.value.useLocal(local.value)
 	err := e.value.find(ctx, e.registry)
 	if err == nil && key != (Choice{}) {
 		err = e.key.find(ctx, e.registry)
 	}
 	return e, err
+}
+
+// useLocal makes the part use a type of a local file, if there is one.
+func (p *part) useLocal(s *schema) {
+	if s != nil && p.Schema != NoSchema {
+		p.found, p.isLocal, p.schema = true, true, s
+		p.encode, _ = s.encoder("") // The type has been found already.
+	}
 }
 
 // Encode replaces the key and the value of a record. It takes the decoded ones if the record has
@@ -97,7 +109,14 @@ func (p *part) apply(ctx context.Context, registry *registry, r *admin.Record, r
 	}
 	text, encode := decoded, p.encode
 	f, framed := frameOf(raw, p.header, r.Headers)
+	prefix, target := binary.BigEndian.AppendUint32([]byte{0}, uint32(p.id)), "schema "+strconv.Itoa(p.id)
 	switch {
+	case p.isLocal:
+		// An empty message must not become a tombstone.
+		prefix, target = []byte{}, "the message type "+p.schema.name
+		if decoded == nil {
+			text = raw
+		}
 	case framed && p.isUnchanged(f, decoded):
 		return raw, nil
 	case framed && decoded == nil && p.Message != "":
@@ -115,13 +134,13 @@ func (p *part) apply(ctx context.Context, registry *registry, r *admin.Record, r
 	}
 	data, err := []byte(nil), errEncodingMemory
 	if len(text) <= p.memory/stringCopies {
-		data, err = encode(binary.BigEndian.AppendUint32([]byte{0}, uint32(p.id)), text, p.memory)
+		data, err = encode(prefix, text, p.memory)
 	}
 	if errors.Is(err, errEncodingMemory) {
 		return nil, fmt.Errorf("the %s has %d bytes of JSON, and %w", p.name, len(text), err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the %s does not fit schema %d: %s", p.name, p.id, clip(err))
+		return nil, fmt.Errorf("the %s does not fit %s: %s", p.name, target, clip(err))
 	}
 	// A consumer would prefer the schema that a copied header names.
 	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h admin.Header) bool { return h.Key == p.header })
@@ -166,6 +185,9 @@ func (p *part) find(ctx context.Context, r *registry) (err error) {
 		return nil
 	}
 	p.found = true
+	if r == nil { // The other part has a type of a local file.
+		return nil
+	}
 	subject, version := p.Schema, latestVersion
 	if i := strings.LastIndexByte(subject, '@'); i > 0 {
 		if n, err := strconv.Atoi(subject[i+1:]); err == nil && n > 0 {

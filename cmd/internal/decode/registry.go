@@ -184,12 +184,11 @@ func (r *registry) load(ctx context.Context, id schemaID) (s *schema, err error)
 	if found.Schema.Schema == "" {
 		return nil, errNoSchema
 	}
-	if found.Type == sr.TypeJSON {
-		return &schema{decode: decodeJSON, encoder: jsonEncoder}, nil
-	}
 	imports := imports{seen: make(map[sr.SchemaReference]bool)}
-	if err := imports.add(ctx, r.client, found.Schema); err != nil {
-		return nil, err
+	if found.Type != sr.TypeJSON {
+		if err := imports.add(ctx, r.client, found.Schema); err != nil {
+			return nil, err
+		}
 	}
 	select {
 	case r.compiling <- struct{}{}:
@@ -197,9 +196,12 @@ func (r *registry) load(ctx context.Context, id schemaID) (s *schema, err error)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if found.Type == sr.TypeProtobuf {
+	switch found.Type {
+	case sr.TypeJSON:
+		s = compileJSON(found.Schema.Schema)
+	case sr.TypeProtobuf:
 		s, err = compileProtobuf(ctx, found.Schema.Schema, imports.all)
-	} else {
+	default:
 		s, err = compileAvro(found.Schema.Schema, imports.all)
 	}
 	if err != nil {
