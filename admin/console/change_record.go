@@ -29,9 +29,13 @@ func (v *viewer) recordForm(ctx context.Context, q query) (heading, fields g.Nod
 	if err != nil {
 		return nil, nil, err
 	}
-	return group(link("/topics", "Topics"), " / ", topicLink(t.Name), " / Send a record"), group(hidden("name", t.Name),
-		q.input("Key", "key", "Leave it empty for a record without a key."),
-		q.textarea("Value", "value", "8", "It is sent as UTF-8 text, without a schema."),
+	keySchema, valueSchema, warnings := v.topicSchemas(ctx, t.Name)
+	return group(link("/topics", "Topics"), " / ", topicLink(t.Name), " / Send a record"), group(hidden("name", t.Name), notice(warn, warnings),
+		q.input("Key", "key", "Leave it empty for a record without a key."+choose(keySchema == "", "", " To be encoded, a text needs double quotes.")),
+		q.encodeOption("key", keySchema),
+		q.textarea("Value", "value", "8", choose(valueSchema == "", "It is sent as UTF-8 text, without a schema.", "Unless it is encoded, it is sent as UTF-8 text.")),
+		q.encodeOption("value", valueSchema),
+		g.If(valueSchema != "", q.input("Message type", "message", "Only for a Protobuf subject. Leave it empty for the schema's first type.")),
 		q.checkbox("Send a null value (a tombstone)", "null"),
 		q.textarea("Headers", "headers", "2", "One on each line, as NAME=VALUE"),
 		q.input("Partition", "partition", partitionHint, attrs("inputmode", "numeric"))), nil
@@ -80,11 +84,15 @@ func (v *viewer) proposeRecord(ctx context.Context, q query) (*proposal, error) 
 	if err != nil {
 		return nil, err
 	}
-	var warnings []string
+	r.Topic = t.Name
+	warnings, err := v.encodeRecord(ctx, q, &r)
+	if err != nil {
+		return nil, err
+	}
 	for _, warning := range check(r) {
 		warnings = append(warnings, "Check the record: "+warning+".")
 	}
-	if value := q.trimmed("value"); value != "" && strings.Contains("{[", value[:1]) && !json.Valid(r.Value) {
+	if value := q.trimmed("value"); value != "" && strings.Contains("{[", value[:1]) && !json.Valid([]byte(value)) {
 		warnings = append(warnings, "The value begins like JSON, but is not valid JSON.")
 	}
 	mayRead := !t.Denies(kmsg.ACLOperationRead)
@@ -92,10 +100,9 @@ func (v *viewer) proposeRecord(ctx context.Context, q query) (*proposal, error) 
 	return &proposal{
 		question: "Send this record to " + t.Name + "?", verb: "Send the record", cancel: records,
 		details: func(query) g.Node {
-			// The value is not formatted, because the page must show what is sent.
-			value := choose(isJSON(r.Value), el("div.content", coloured(string(r.Value))), fullContent(r.Value, asText))
+			key, value := partsOf(r)
 			return group(notice(warn, warnings), facts(fact("Topic", topicLink(options.Topic)), fact("Partition", partition),
-				fact("Key", fullContent(r.Key, asText)), fact("Value", value), fact("Headers", assignmentChips(headers))))
+				fact("Key", storedPart(key)), fact("Value", storedPart(value)), fact("Headers", assignmentChips(headers))))
 		},
 		apply: func(ctx context.Context) (string, g.Node, error) {
 			one := make(chan admin.Record, 1)

@@ -41,6 +41,8 @@ type Config struct {
 	SampleInterval time.Duration
 	// Decoder, if set, decodes keys and values. It must be safe for concurrent use.
 	Decoder admin.Decoder
+	// Encoder, if set, lets users send records with a schema. It needs a Decoder for the same schemas.
+	Encoder Encoder
 	// Bucket, if set, is listed for the recovery points. Brokers report only the newest.
 	Bucket *admin.Bucket
 	// AllowChanges lets users create topics, send records and reset offsets. Without Login, only browsers on

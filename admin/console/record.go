@@ -25,11 +25,16 @@ func (d *tolerantDecoder) Decode(ctx context.Context, r *admin.Record) error {
 	if d.decoder == nil {
 		return nil
 	}
-	if failure := d.failure.Load(); failure != nil {
-		r.DecodeError = *failure
-	} else if err := d.decoder.Decode(ctx, r); err != nil {
-		r.DecodeError = err.Error()
-		d.failure.Store(new(err.Error()))
+	failure := d.failure.Load()
+	if failure != nil {
+		// The decoder can still use the schemas that it has, but must not wait for the registry again.
+		ended, cancel := context.WithCancel(ctx)
+		cancel()
+		ctx = ended
+	}
+	if err := d.decoder.Decode(ctx, r); err != nil {
+		d.failure.CompareAndSwap(nil, new(err.Error()))
+		r.DecodeError = *d.failure.Load()
 	}
 	return nil
 }
@@ -80,11 +85,13 @@ func (v *viewer) record(ctx context.Context, q query) (g.Node, error) {
 	download := func(part string, data []byte) g.Node {
 		return g.If(len(data) > 0, link("/download"+q.only("name", "partition", "offset").with("part", part), "Download"))
 	}
-	partCard := func(heading, part string, raw, decoded []byte) g.Node {
-		useDecoded := decoded != nil && q.notation(part) == asAuto
+	key, value := partsOf(r)
+	partCard := func(p recordPart) g.Node {
+		data, isDecoded := p.shown(q)
 		return card(
-			el("div.bar", el("h2", heading), muted(size(int64(len(raw)))), g.If(useDecoded, pill(accent, "decoded")), el("span.links.end", download(part, raw))),
-			el("div.explanation", fullContent(choose(useDecoded, decoded, raw), q.notation(part))))
+			el("div.bar", el("h2", p.heading), muted(size(int64(len(p.raw)))), g.If(isDecoded, pill(accent, "decoded")),
+				g.If(p.schemaText() != "", muted(breakable(p.schemaText()))), el("span.links.end", download(p.name(), p.raw))),
+			el("div.explanation", fullContent(data, q.notation(p.name()))))
 	}
 	indexes := make([]int, len(r.Headers))
 	for i := range indexes {
@@ -93,11 +100,11 @@ func (v *viewer) record(ctx context.Context, q query) (g.Node, error) {
 	return group(
 		title(group(link("/topics", "Topics"), " / ", link(to("/search", "name", r.Topic), named(r.Topic)), " / Record"), nil,
 			group("Partition ", r.Partition, " · Offset ", number(r.Offset), " · ", exactTime(r.Timestamp.UnixMilli()))),
-		g.If(r.DecodeError != "", notice(warn, []string{"Not decoded: " + r.DecodeError})),
+		g.If(key.hasFailed || value.hasFailed, notice(warn, []string{"Not decoded: " + r.DecodeError})), registryHint(needsRegistry(r)),
 		card(q.form([]string{"name", "partition"}, q.field("Offset", "offset", ""), q.notationFields(), submit("Show"), el("span.end.buttons",
 			button(to("/records", "name", r.Topic, "partition", r.Partition, "from", max(0, r.Offset-5)), "Surrounding records"),
 			button(sameKeyURL(r), "Records with this key")))),
-		partCard("Key", "key", r.Key, r.DecodedKey), partCard("Value", "value", r.Value, r.DecodedValue),
+		partCard(key), partCard(value),
 		g.If(len(r.Headers) > 0, card(el("div.bar", el("h2", "Headers")), pagedTable(q, indexes, []string{"Name.text.quarter.top", "Value.text", ".links.top"}, func(i int) []any {
 			h := r.Headers[i]
 			return []any{content([]byte(h.Key), asAuto), el("div.scroll", content(h.Value, asAuto)), download(headerPart(i), h.Value)}

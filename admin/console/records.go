@@ -20,8 +20,9 @@ const maxHeaders = 20
 
 // recordRow is a record, shortened for the page.
 type recordRow struct {
-	offset int64
-	cells  []any
+	offset        int64
+	cells         []any
+	needsRegistry bool
 }
 
 func (v *viewer) records(ctx context.Context, q query) (g.Node, error) {
@@ -48,7 +49,8 @@ func (v *viewer) records(ctx context.Context, q query) (g.Node, error) {
 		}
 		list = recordsTable(rows)
 	}
-	return group(v.topicTop(ctx, t, "records"), card(
+	hint := registryHint(slices.ContainsFunc(rows, func(r recordRow) bool { return r.needsRegistry }))
+	return group(v.topicTop(ctx, t, "records"), hint, card(
 		q.form([]string{"name"},
 			el("label", "Partition", el("input", attrs("type", "number", "name", "partition", "min", "0", "value", q.Get("partition")))),
 			q.field("From", "from", "start, an offset, -50, 15m or a time"), submit("Read"),
@@ -61,7 +63,7 @@ func (v *viewer) records(ctx context.Context, q query) (g.Node, error) {
 func (v *viewer) readRows(ctx context.Context, q query, selection admin.Selection) (rows []recordRow, err error) {
 	err = v.cluster.Read(ctx, selection, func(records []admin.Record) error {
 		for _, r := range records {
-			rows = append(rows, recordRow{r.Offset, recordCells(q, r)})
+			rows = append(rows, recordRow{r.Offset, recordCells(q, r), needsRegistry(r)})
 		}
 		return nil
 	})
@@ -93,12 +95,12 @@ func recordColumns() []string {
 
 // recordCells are one line, whose value unfolds to the whole record.
 func recordCells(q query, r admin.Record) []any {
-	part := func(name string, raw, decoded []byte, show func([]byte, notation) g.Node) g.Node {
-		if decoded != nil && q.notation(name) == asAuto {
-			return show(decoded, asAuto)
-		}
-		return show(raw, q.notation(name))
+	key, value := partsOf(r)
+	part := func(p recordPart, show func([]byte, notation) g.Node) g.Node {
+		data, _ := p.shown(q)
+		return show(data, q.notation(p.name()))
 	}
+	_, valueIsDecoded := value.shown(q)
 	headers := g.Map(r.Headers[:min(len(r.Headers), maxHeaders)], func(h admin.Header) g.Node {
 		return el("code", content([]byte(h.Key), asAuto), ": ", content(h.Value, asAuto))
 	})
@@ -106,13 +108,13 @@ func recordCells(q query, r admin.Record) []any {
 		headers = append(headers, muted("and ", number(more), " more headers"))
 	}
 	return []any{
-		r.Offset, exactTime(r.Timestamp.UnixMilli()), el("div", part("key", r.Key, r.DecodedKey, preview)),
+		r.Offset, exactTime(r.Timestamp.UnixMilli()), el("div", g.If(key.hasFailed, group(pill(warn, "not decoded"), " ")), part(key, preview)),
 		el("details",
-			el("summary", g.If(r.DecodeError != "", pill(warn, "not decoded")), g.If(r.DecodedValue != nil && q.notation("value") == asAuto, pill(accent, "decoded")),
-				el("span.preview", part("value", r.Value, r.DecodedValue, preview)),
+			el("summary", g.If(value.hasFailed, pill(warn, "not decoded")), g.If(valueIsDecoded, pill(accent, "decoded")),
+				el("span.preview", part(value, preview)),
 				g.If(len(r.Headers) > 0, el("small", counted(len(r.Headers), "header")))),
-			el("dl", fact("Key", part("key", r.Key, r.DecodedKey, unfolded)), fact("Value", part("value", r.Value, r.DecodedValue, unfolded)),
-				g.If(len(headers) > 0, fact("Headers", el("div.chips", headers))), g.If(r.DecodeError != "", fact("Not decoded", clip(r.DecodeError))))),
+			el("dl", fact("Key", part(key, unfolded)), fact("Value", part(value, unfolded)),
+				g.If(len(headers) > 0, fact("Headers", el("div.chips", headers))), g.If(key.hasFailed || value.hasFailed, fact("Not decoded", clip(r.DecodeError))))),
 		link(recordURL(q, r), "Open"),
 	}
 }

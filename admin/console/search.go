@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	g "maragu.dev/gomponents"
@@ -153,6 +154,12 @@ func (v *viewer) searchResults(ctx context.Context, q query, t *admin.Topic) (g.
 	if len(available) == 0 {
 		return skipped, nil
 	}
+	var skipsSchemas atomic.Bool
+	s.OnUnreadable = func(r *admin.Record) {
+		if r.DecodeError == "" && (r.KeySchema != nil || r.ValueSchema != nil) && r.DecodedKey == nil && r.DecodedValue == nil {
+			skipsSchemas.Store(true)
+		}
+	}
 	result, err := v.cluster.Search(ctx, s)
 	if err != nil {
 		return nil, err
@@ -167,7 +174,8 @@ func (v *viewer) searchResults(ctx context.Context, q query, t *admin.Topic) (g.
 		}))
 	}
 	progress := searchProgress(q, result)
-	content := group(skipped, notice(warn, searchWarnings(s, result)), notice(warn, conditionHints(q)),
+	hint := registryHint(skipsSchemas.Load() || slices.ContainsFunc(result.Records, needsRegistry))
+	content := group(skipped, notice(warn, searchWarnings(s, result)), hint, notice(warn, conditionHints(q)),
 		card(progress, list, g.If(len(result.Records) == pageRows, progress)))
 	if q.Has("live") {
 		return liveTail(q, result, content)
