@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,7 @@ type consoleFlags struct {
 	cli.ClusterFlags
 	listen           string
 	registry         string
+	proto            cli.ProtoFlags
 	allowRemote      bool
 	allowChanges     bool
 	bucket           cli.BucketFlags
@@ -87,6 +89,8 @@ Kafka's brokers do not serve the metadata log. For the timeline of a Kafka clust
 	cmd.Flags().StringSliceVar(&flags.hosts, "allow-host", nil, "further host names in the console's URL, such as that of a proxy")
 	cmd.Flags().StringSliceVar(&flags.logControllers, "bootstrap-controller", nil, "comma-separated HOST:PORT list of controllers to read the metadata log from")
 	cmd.Flags().StringVar(&flags.registry, "schema-registry", "", "URL of a schema registry, in place of "+decode.URLKey+" in the profile")
+	flags.proto.RegisterFiles(cmd)
+	flags.proto.RegisterMessages(cmd, "TOPIC=TYPE")
 	cli.DurationFlag(cmd, &flags.sampleInterval, "sample-interval", console.DefaultSampleInterval, "time between two samples of the groups' lag and the partitions' rates")
 	return cmd
 }
@@ -124,6 +128,11 @@ func (f *consoleFlags) run(cmd *cobra.Command) error {
 func (f *consoleFlags) check(cmd *cobra.Command) (err error) {
 	if f.sampleInterval < minSampleInterval {
 		return cli.Usagef("--sample-interval must be at least %v, got %v", minSampleInterval, f.sampleInterval)
+	}
+	messages := slices.Concat(f.proto.KeyMessages, f.proto.ValueMessages)
+	lacksTopic := func(entry string) bool { return strings.Index(entry, "=") <= 0 }
+	if len(f.proto.Files) > 0 && (len(messages) == 0 || slices.ContainsFunc(messages, lacksTopic)) {
+		return cli.Usagef("the console shows all topics, so --proto-file needs --value-message TOPIC=TYPE or --key-message TOPIC=TYPE")
 	}
 	if f.sharing.login && f.bucket.Named() {
 		return cli.Usagef("with --login, the console has no credentials of its own, and so does not read the bucket; klamm backup status --points lists all recovery points")
@@ -205,7 +214,10 @@ func (f *consoleFlags) settings(cmd *cobra.Command, cfg admin.Config) (console.C
 		cli.Warnf(cmd, "the schema registry is not used: %v", err)
 		decoder = new(decode.Decoder)
 	}
-	settings.Decoder = decoder
+	if err := f.proto.Load(cmd.Context(), decoder); err != nil {
+		return settings, err
+	}
+	settings.Decoder, settings.Encoder = decoder, decoder
 	if f.bucket.Named() {
 		bucket, err := f.bucket.Open(cmd)
 		if err != nil {

@@ -52,7 +52,7 @@ func startDevConsole(ctx context.Context, listen, registry string, node *config.
 	if err != nil {
 		return "", nil, errors.Join(err, ln.Close())
 	}
-	settings := console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}, Decoder: decoder, AllowChanges: true}
+	settings := console.Config{Cluster: c, Name: broker, Hosts: []string{ln.host}, Decoder: decoder, Encoder: decoder, AllowChanges: true}
 	if node.Remote.URL != "" {
 		settings.Bucket = new(admin.BucketOf(node))
 	}

@@ -4,11 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 	"github.com/klamm/klamm/internal/base/termsafe"
 )
@@ -59,12 +63,89 @@ func (d *warningDecoder) Decode(ctx context.Context, r *admin.Record) error {
 	return err
 }
 
+// tolerantDecoder leaves records undecoded while the registry fails, because the user has not asked for it,
+// and the filters may not need it.
+type tolerantDecoder struct {
+	admin.Decoder
+	failure atomic.Pointer[registryFailure]
+}
+
+type registryFailure struct {
+	reason string
+	until  time.Time
+}
+
+// registryPause is how long a registry that has failed is not asked.
+const registryPause = 30 * time.Second
+
+func (d *tolerantDecoder) Decode(ctx context.Context, r *admin.Record) error {
+	if failure := d.failure.Load(); failure != nil && time.Now().Before(failure.until) {
+		decode.Identify(r)
+		if r.KeySchema != nil || r.ValueSchema != nil {
+			r.DecodeError = failure.reason
+		}
+		return nil
+	}
+	if err := d.Decoder.Decode(ctx, r); err != nil {
+		r.DecodeError = err.Error()
+		d.failure.Store(&registryFailure{r.DecodeError, time.Now().Add(registryPause)})
+		return ctx.Err()
+	}
+	return nil
+}
+
+// schemaHint says once how to decode the records that have a schema's ID.
+type schemaHint struct {
+	out     io.Writer
+	advice  string // empty if the user has chosen how to decode
+	isGiven bool
+}
+
+// before returns a function that gives the hint for the records that it prints.
+func (h *schemaHint) before(print func([]admin.Record) error) func([]admin.Record) error {
+	return func(records []admin.Record) error {
+		for i := 0; i < len(records) && h.advice != "" && !h.isGiven; i++ {
+			r := records[i]
+			if r.DecodeError != "" || strings.HasPrefix(r.Topic, "__") {
+				continue
+			}
+			decode.Identify(&r)
+			if part, s := encodedPart(&r); s != nil && !s.IsDoubtful {
+				h.give(fmt.Sprintf("the %s at %s has the ID of schema %s", part, positionOf(&r), s.ID))
+			}
+		}
+		return print(records)
+	}
+}
+
+func (h *schemaHint) give(finding string) {
+	fmt.Fprintf(h.out, "klamm: warning: %s; to decode it, %s\n", finding, termsafe.Line(h.advice))
+	h.isGiven = true
+}
+
+// encodedPart returns the part that is most likely to have a schema, among the parts that are not decoded.
+func encodedPart(r *admin.Record) (name string, _ *admin.Schema) {
+	switch {
+	case r.ValueSchema != nil && r.DecodedValue == nil:
+		return "value", r.ValueSchema
+	case r.DecodedKey == nil:
+		return "key", r.KeySchema
+	}
+	return "", nil
+}
+
+func positionOf(r *admin.Record) string {
+	return fmt.Sprintf("offset %d of %s-%d", r.Offset, r.Topic, r.Partition)
+}
+
 // unreadableCheck reports the records that a search has left out although they may match.
 type unreadableCheck struct {
-	out      io.Writer
-	decoding bool
-	count    int
-	first    string // the position of the first such record
+	out  io.Writer
+	hint *schemaHint
+	// hasOwnReasons is set unless a warningDecoder reports why a record was not decoded.
+	hasOwnReasons bool
+	count         int
+	first         string // the position of the first such record
 }
 
 // report warns of the first record at once, because a consumer may never end.
@@ -73,15 +154,16 @@ func (c *unreadableCheck) report(r *admin.Record) {
 	if c.count > 1 {
 		return
 	}
-	c.first = fmt.Sprintf("offset %d of %s-%d", r.Offset, r.Topic, r.Partition)
-	if r.DecodeError != "" { // warningDecoder gives the reason
-		return
+	c.first = positionOf(r)
+	switch _, s := encodedPart(r); {
+	case r.DecodeError != "" && c.hasOwnReasons:
+		fmt.Fprintf(c.out, "klamm: warning: the search skips %s: %s\n", c.first, termsafe.Line(r.DecodeError))
+	case r.DecodeError != "":
+	case s != nil:
+		c.hint.give(fmt.Sprintf("the search skips %s, whose key or value seems to have a schema", c.first))
+	default:
+		fmt.Fprintf(c.out, "klamm: warning: the search skips %s, whose key or value is not JSON\n", c.first)
 	}
-	advice := ""
-	if !c.decoding {
-		advice = "; if it has a schema, pass --decode or --schema-registry"
-	}
-	fmt.Fprintf(c.out, "klamm: warning: --where skips %s, whose key or value is not JSON%s\n", c.first, advice)
 }
 
 func (c *unreadableCheck) result() error {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -32,6 +33,9 @@ type consumeFlags struct {
 	filters, conditions []string
 	registry, maxSize   string
 	exitAtEnd, decode   bool
+	proto               cli.ProtoFlags
+	// decodeAdvice says how to decode a record with a schema's ID. It is empty if the user has chosen.
+	decodeAdvice string
 }
 
 func newConsumeCommand() *cobra.Command {
@@ -56,7 +60,7 @@ A record is printed if it passes every --filter:
   key~REGEXP          the key has a match; likewise value~REGEXP and header:NAME~REGEXP
   header:NAME         the record has that header
 
---where compares the fields of keys and values that are JSON, or that --decode turns into JSON:
+--where compares the fields of keys and values that are JSON, or that can be decoded:
 
   value.total > 100              also ==, !=, <, <= and >=
   value.at > 2h                  a time as for --from; a date, or yesterday, is a whole day in UTC
@@ -71,8 +75,12 @@ record that may match, the command continues, and exits with 1 at the end.
 %d{strftime[%F %T]} change the notation. TEXT and the format take \t, \n and \xNN.
 
 --decode prints Avro, Protobuf and JSON Schema as JSON, and likewise the internal topics.
-Filters then apply to the decoded JSON. A record that does not fit its schema, or would take too
-much memory to decode, is printed as it is, with a warning.`,
+A record that does not fit its schema, or would take too much memory to decode, is printed as it
+is, with a warning. Filters see the decoded JSON even without --decode, if the profile names a
+registry. With --decode=false, they see only the stored bytes.
+
+--proto-file decodes Protobuf without a registry. If the file has several message types,
+--value-message chooses the type. Keys are decoded only with --key-message.`,
 		Example: `  klamm topic consume orders --exit-at-end
   klamm topic consume orders/0,3 refunds --from 2h --until 1h --filter key=4711 --json
   klamm topic consume orders -e --where 'value.total > 100 and value.status == "PAID"'
@@ -93,8 +101,9 @@ much memory to decode, is printed as it is, with a warning.`,
 					return err
 				}
 				defer limitHeap(consumeHeapBytes(f.ReadLimit))()
-				check := truncationCheck{out: cmd.ErrOrStderr(), print: print}
-				unreadable := unreadableCheck{out: cmd.ErrOrStderr(), decoding: f.selection.Decoder != nil}
+				hint := &schemaHint{out: cmd.ErrOrStderr(), advice: f.decodeAdvice}
+				check := truncationCheck{out: cmd.ErrOrStderr(), print: hint.before(print)}
+				unreadable := unreadableCheck{out: cmd.ErrOrStderr(), hint: hint, hasOwnReasons: f.selection.DecodeOnlyToMatch}
 				f.selection.OnUnreadable = unreadable.report
 				defer display.Show(c.ReadProgress)()
 				err := f.consume(ctx, c, check.handle)
@@ -118,6 +127,8 @@ much memory to decode, is printed as it is, with a warning.`,
 	cmd.Flags().StringVar(&f.layout, "format", "", `text to print for each record, such as '%k %v\n'`)
 	cmd.Flags().BoolVarP(&f.decode, "decode", "d", false, "decode keys and values; "+decode.URLKey+" in the profile names the registry")
 	cmd.Flags().StringVar(&f.registry, "schema-registry", "", "URL of a schema registry; implies --decode")
+	f.proto.RegisterFiles(cmd)
+	f.proto.RegisterMessages(cmd, "TYPE or TOPIC=TYPE")
 	cmd.Flags().StringVar(&f.maxSize, "max-record-size", "32MiB", "print only the beginning of a compressed record that is larger than this")
 	_ = cmd.RegisterFlagCompletionFunc("group", f.CompleteGroups) // the flag exists
 	return cmd
@@ -159,8 +170,10 @@ func (f *consumeFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	case given("share-group") && (f.shareGroup == "" || given("group") || given("from") || len(f.selection.Filters) > 0 || given("read-committed")):
 		return cli.Usagef("--share-group takes a name, and excludes --group, --filter, --where, --from and --read-committed; the group's configs " +
 			"share.auto.offset.reset and share.isolation.level replace the last two")
-	case f.decode || given("schema-registry"):
+	case f.decode || slices.ContainsFunc([]string{"schema-registry", "proto-file", "proto-path", "key-message", "value-message"}, given):
 		return f.loadDecoder(cmd, args)
+	case !given("decode"):
+		f.loadFilterDecoder(cmd)
 	}
 	return nil
 }
@@ -198,13 +211,37 @@ func (f *consumeFlags) loadDecoder(cmd *cobra.Command, topics []string) error {
 	if err != nil {
 		return err
 	}
+	if err := f.proto.Load(cmd.Context(), decoder); err != nil {
+		return err
+	}
+	if !decoder.HasRegistry() {
+		f.decodeAdvice = registryAdvice
+	}
 	for _, topic := range topics {
-		if !decoder.HasRegistry() && !strings.HasPrefix(grammar.Name(topic, "topic"), "__") {
-			return cli.Usagef("decoding %s needs --schema-registry, or %s in the profile", topic, decode.URLKey)
+		if !decoder.HasRegistry() && len(f.proto.Files) == 0 && !strings.HasPrefix(grammar.Name(topic, "topic"), "__") {
+			return cli.Usagef("decoding %s needs --schema-registry, or %s in the profile; for Protobuf, --proto-file also serves", topic, decode.URLKey)
 		}
 	}
 	f.selection.Decoder = &warningDecoder{Decoder: decoder, out: cmd.ErrOrStderr(), filtered: len(f.selection.Filters) > 0}
 	return nil
+}
+
+const registryAdvice = "pass --schema-registry URL, or set " + decode.URLKey + " in the profile"
+
+// loadFilterDecoder lets the filters use the profile's registry, although the records are printed undecoded.
+func (f *consumeFlags) loadFilterDecoder(cmd *cobra.Command) {
+	decoder, err := f.Decoder(cmd, "")
+	switch {
+	case err != nil: // The properties may be meant for other clients, and most topics need no registry.
+		decoder, f.decodeAdvice = new(decode.Decoder), "correct the profile: "+err.Error()
+	case decoder.HasRegistry():
+		f.decodeAdvice = "pass --decode"
+	default:
+		f.decodeAdvice = registryAdvice
+	}
+	if len(f.selection.Filters) > 0 {
+		f.selection.Decoder, f.selection.DecodeOnlyToMatch = &tolerantDecoder{Decoder: decoder}, true
+	}
 }
 
 // resolveTopics differs from Client.ResolveTopics in that an ambiguous orders-0 is the topic.

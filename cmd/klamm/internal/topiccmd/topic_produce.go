@@ -2,10 +2,10 @@ package topiccmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -29,6 +29,7 @@ type produceFlags struct {
 	delimiter, registry    string
 	keySchema, valueSchema decode.Choice
 	encode                 bool
+	proto                  cli.ProtoFlags
 	maxMemory              string
 }
 
@@ -42,8 +43,8 @@ must exist.
 
 A key chooses its partition by murmur2, the hash of Kafka's Java producer. Clients that are built on
 librdkafka, such as kcat and confluent-kafka for Python, use CRC-32 by default. A tombstone deletes
-its key only in its own partition. For a key that librdkafka wrote, find the partition with
-klamm topic consume --filter key=KEY --json, and pass it with --partition.
+its key only in its own partition, and only if the key has the same bytes. To erase keys, find their
+records with klamm topic consume --json, and pass that output to --erase-keys.
 
 --file sends a whole file as one value, and --delimiter splits the input at another text.
 
@@ -54,7 +55,9 @@ with --read-committed. Otherwise the records of aborted transactions become ordi
 
 --encode turns JSON, as klamm topic consume --decode prints it, into Avro or Protobuf. For JSON
 Schema it adds the schema's ID, and does not validate the JSON. Values use the latest schema of the
-subject TOPIC-value. Keys use that of TOPIC-key, if it exists.
+subject TOPIC-value. Keys use that of TOPIC-key, if it exists. Without --encode, the command warns
+if the profile's registry has such a subject. --proto-file writes Protobuf without a registry, and
+therefore without a schema's ID.
 
 With both --input json and --encode, the fields "decodedKey" and "decodedValue" are encoded where
 the input has them. A Protobuf record keeps its message type. Without --encode, the command ignores
@@ -67,6 +70,7 @@ the first record that fails, and says how many were acknowledged.`,
   printf 'eur=1.08\ngbp=\n' | klamm topic produce prices --key-separator = --tombstones
   klamm topic produce orders --key 4711 --file order.json
   echo '{"id":1,"price":19.99}' | klamm topic produce payments --schema-registry http://localhost:8081
+  klamm topic consume customers -e --filter key=c7 --json | klamm topic produce customers --erase-keys
   klamm topic consume orders -e --read-committed --json | klamm topic produce orders-copy --input json`,
 		Args: cli.OneArg("topic"), ValidArgsFunction: cli.CompleteFirst(f.CompleteTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -86,6 +90,8 @@ the first record that fails, and says how many were acknowledged.`,
 	cmd.Flags().StringVar(&f.keySchema.Schema, "key-schema", "", "schema of the keys: an ID, SUBJECT[@VERSION], topic or none; implies --encode")
 	cmd.Flags().StringVar(&f.valueSchema.Message, "value-message", "", "Protobuf message type of the values (default the schema's first)")
 	cmd.Flags().StringVar(&f.keySchema.Message, "key-message", "", "Protobuf message type of the keys (default the schema's first)")
+	f.proto.RegisterFiles(cmd)
+	cmd.Flags().BoolVar(&f.format.eraseKeys, "erase-keys", false, "send a tombstone for the key of each record in the output of klamm topic consume --json, to its partition")
 	cmd.Flags().StringVarP(&f.key, "key", "k", "", "key of all records")
 	cmd.Flags().StringVarP(&f.separator, "key-separator", "K", "", `text between the key and the value in each line; it may have \t and \xNN`)
 	cmd.Flags().BoolVar(&f.format.tombstones, "tombstones", false, "send an empty value as null, which deletes its key from that partition of a compacted topic")
@@ -100,6 +106,9 @@ the first record that fails, and says how many were acknowledged.`,
 
 func (f *produceFlags) parse(cmd *cobra.Command) error {
 	given := cmd.Flags().Changed
+	if err := f.parseSchemas(cmd); err != nil {
+		return err
+	}
 	switch f.format.json = f.input == "json"; {
 	case !f.format.json && f.input != "text":
 		return cli.Usagef("--input %q: expected text or json", f.input)
@@ -137,7 +146,6 @@ func (f *produceFlags) parse(cmd *cobra.Command) error {
 	} else if !given("input") {
 		f.format.warn = func(text string) { cli.Warnf(cmd, "%s", text) }
 	}
-	f.encode = f.encode || slices.ContainsFunc([]string{"schema-registry", "key-schema", "value-schema", "key-message", "value-message"}, given)
 	// A misspelt name must not leave only some of the files produced.
 	for _, path := range f.format.files {
 		if _, err := os.Stat(path); err != nil && path != "-" {
@@ -157,6 +165,8 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 	case len(partitions) == 1 && strings.HasPrefix(target, f.options.Topic+"-"):
 		// A misspelt or deleted topic must not send its records to another.
 		return fmt.Errorf("there is no topic %q; for the partition, write %s/%d", target, f.options.Topic, partitions[0])
+	case len(partitions) == 1 && f.format.eraseKeys:
+		return cli.Usagef("--erase-keys sends each tombstone to the partition of its record, so name only the topic")
 	case len(partitions) == 1:
 		f.options.Partition = &partitions[0]
 	}
@@ -165,14 +175,18 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 			return err
 		}
 	}
+	schemaWarnings := f.schemaWarnings(ctx, cmd)
 	warnings, err := c.ProduceWarnings(ctx, f.options)
 	if err != nil {
 		return err
 	}
 	f.format.check = func(r admin.Record) {
-		for _, warning := range warnings(r) {
+		for _, warning := range append(warnings(r), schemaWarnings(&r)...) {
 			cli.Warnf(cmd, "%s", warning)
 		}
+	}
+	if f.format.eraseKeys {
+		f.format.check = nil // The keys and partitions are those of stored records.
 	}
 	defer limitHeap(f.format.memory.heapBytes())()
 	count, err := f.format.produce(ctx, c, f.options, cmd.InOrStdin())
@@ -180,25 +194,13 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 		return fmt.Errorf("%w; %d record(s) were produced", err, count)
 	} else if err != nil {
 		return err
+	} else if f.format.eraseKeys && count == 0 {
+		return errors.New("the input has no record, so no key was erased; check the search that should find the records")
 	}
 	if f.JSON {
 		return cli.WriteJSON(cmd.OutOrStdout(), map[string]int64{"produced": count})
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "produced %d record(s) to %s\n", count, f.options.Topic)
-	return err
-}
-
-func (f *produceFlags) loadEncoder(ctx context.Context, cmd *cobra.Command) error {
-	decoder, err := f.Decoder(cmd, f.registry)
-	if err != nil {
-		return err
-	}
-	if !decoder.HasRegistry() {
-		return cli.Usagef("encoding needs --schema-registry, or %s in the profile", decode.URLKey)
-	}
-	encoder, err := decoder.Encoder(ctx, f.options.Topic, f.keySchema, f.valueSchema)
-	encoder.SetMemory(f.format.memory.encodingBytes())
-	f.format.encode = encoder.Encode
 	return err
 }
 

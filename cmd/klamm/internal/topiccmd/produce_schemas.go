@@ -1,0 +1,92 @@
+package topiccmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/klamm/klamm/admin"
+	"github.com/klamm/klamm/cmd/internal/decode"
+	"github.com/klamm/klamm/cmd/klamm/internal/cli"
+)
+
+// parseSchemas checks the flags that decide how keys and values are encoded.
+func (f *produceFlags) parseSchemas(cmd *cobra.Command) error {
+	anyGiven := func(names ...string) bool { return slices.ContainsFunc(names, cmd.Flags().Changed) }
+	f.encode = f.encode || anyGiven("schema-registry", "key-schema", "value-schema", "key-message", "value-message", "proto-file", "proto-path")
+	switch {
+	case anyGiven("proto-file") && anyGiven("schema-registry", "key-schema", "value-schema"):
+		return cli.Usagef("--proto-file writes no schema ID, so it excludes --schema-registry, --key-schema and --value-schema")
+	case !f.format.eraseKeys:
+	case f.encode || (f.input != "json" && anyGiven("input")) || anyGiven("repartition", "partition", "key", "key-separator", "tombstones", "file", "delimiter"):
+		return cli.Usagef("--erase-keys takes the bytes and the partition of each key from the output of klamm topic consume --json, " +
+			"so it excludes the flags for other input, for partitions and for encoding")
+	default:
+		f.input, f.resetTimestamps = "json", true
+	}
+	return nil
+}
+
+func (f *produceFlags) loadEncoder(ctx context.Context, cmd *cobra.Command) (err error) {
+	decoder := new(decode.Decoder)
+	if len(f.proto.Files) == 0 {
+		if decoder, err = f.Decoder(cmd, f.registry); err != nil {
+			return err
+		}
+		if !decoder.HasRegistry() {
+			return cli.Usagef("encoding needs --schema-registry, or %s in the profile; for Protobuf, --proto-file also serves", decode.URLKey)
+		}
+	} else {
+		f.proto.KeyMessages, f.proto.ValueMessages = strings.Fields(f.keySchema.Message), strings.Fields(f.valueSchema.Message)
+	}
+	if err := f.proto.Load(ctx, decoder); err != nil {
+		return err
+	}
+	encoder, err := decoder.Encoder(ctx, f.options.Topic, f.keySchema, f.valueSchema)
+	encoder.SetMemory(f.format.memory.encodingBytes())
+	f.format.encode = encoder.Encode
+	return err
+}
+
+// schemaWarnings returns a check that warns once each of a key and a value without a schema's ID, if the profile's
+// registry has their subject. It asks the registry when it sees the first such record.
+func (f *produceFlags) schemaWarnings(ctx context.Context, cmd *cobra.Command) func(*admin.Record) []string {
+	none := func(*admin.Record) []string { return nil }
+	if f.encode && len(f.proto.Files) == 0 {
+		return none
+	}
+	decoder, err := f.Decoder(cmd, "")
+	if err != nil || !decoder.HasRegistry() { // A plain write does not depend on the registry's properties.
+		return none
+	}
+	advice := "to encode JSON by that schema, pass --encode"
+	if f.encode {
+		advice += " in place of --proto-file"
+	}
+	var lookup sync.Once
+	var keySchema, valueSchema string
+	return func(r *admin.Record) (warnings []string) {
+		warn := func(part string, isPlain bool, schema *string) {
+			if !isPlain {
+				return
+			}
+			lookup.Do(func() {
+				if keySchema, valueSchema, err = decoder.TopicSchemas(ctx, f.options.Topic); err != nil {
+					warnings = append(warnings, fmt.Sprintf("cannot tell whether %s expects a schema: %v", f.options.Topic, err))
+				}
+			})
+			if *schema != "" {
+				warnings = append(warnings, fmt.Sprintf("a %s is sent without a schema, although the registry has %s, and consumers may fail on it; %s", part, *schema, advice))
+				*schema = ""
+			}
+		}
+		keyIsPlain, valueIsPlain := decode.PlainParts(r)
+		warn("key", keyIsPlain, &keySchema)
+		warn("value", valueIsPlain, &valueSchema)
+		return warnings
+	}
+}
