@@ -17,16 +17,19 @@ import (
 	"github.com/klamm/klamm/integration/internal/clustertest"
 )
 
-// The commands read what Confluent's serializers write, and its deserializers read what they produce from that.
-func TestCommandsExchangeRecordsWithConfluentsSerializers(t *testing.T) {
-	harness.Soak(t)
+func registryURL(port string) string { return "http://localhost:" + port + "/apis/ccompat/v7" }
+
+// startWithSerializers starts a cluster and a registry. The function that it returns runs an action of a script
+// that uses Confluent's serializers.
+func startWithSerializers(t *testing.T, script string) (w *harness.World, port string, run func(action string) string) {
+	t.Helper()
 	_, python := harness.Python.Ready(t)
 	libraries := t.TempDir()
 	check.Output(t, "", append(slices.Clone(python), "-m", "pip", "install", "--quiet", "--no-deps", "--no-compile", "--target", libraries,
 		"-r", avroPins, "-r", "testdata/applications/serializer-requirements.txt")...)
-	w, port := startCluster(t), harness.FreePort(t)
+	w, port = startCluster(t), harness.FreePort(t)
 	w.Patience, w.Pause = 10*time.Minute, 500*time.Millisecond
-	servers, url := clustertest.Servers(w), "http://localhost:"+port+"/apis/ccompat/v7"
+	servers, url := clustertest.Servers(w), registryURL(port)
 	registry := apptest.StartJVM(t, "registry", filepath.Join(harness.Unpacked(t, registryPin), "apicurio-registry-app-3.0.9-runner.jar"), func() []string {
 		return append(registrySettings(t, servers, port), "io.quarkus.runner.GeneratedMain")
 	})
@@ -35,10 +38,17 @@ func TestCommandsExchangeRecordsWithConfluentsSerializers(t *testing.T) {
 		status, _ := clustertest.Get(url + "/subjects")
 		return status == http.StatusOK
 	})
-	script := func(action string) {
+	return w, port, func(action string) string {
 		t.Helper()
-		check.Output(t, "", slices.Concat([]string{"env", "PYTHONPATH=" + libraries}, python, []string{"testdata/applications/serializers.py", action, servers, url})...)
+		return check.Output(t, "", slices.Concat([]string{"env", "PYTHONPATH=" + libraries}, python, []string{"testdata/applications/" + script, action, servers, url})...)
 	}
+}
+
+// The commands read what Confluent's serializers write, and its deserializers read what they produce from that.
+func TestCommandsExchangeRecordsWithConfluentsSerializers(t *testing.T) {
+	harness.Soak(t)
+	w, port, script := startWithSerializers(t, "serializers.py")
+	servers, url := clustertest.Servers(w), registryURL(port)
 	klamm := func(input, line string, code int, texts ...string) string {
 		t.Helper()
 		stdout, _ := clustertest.Expect(t, input, append(strings.Fields(line), "-b", servers, "--schema-registry", url), code, texts...)

@@ -62,6 +62,8 @@ echo c7=personal | kcat -b localhost:9092 -P -t customers -K =
 echo c7=personal | klamm topic produce customers -K =`)
 	follow("Erase a key")
 	term.run(`klamm topic consume customers -e --format '%p %V\n' | awk '{ last[$1] = $2 } END { for (p in last) print last[p] }' | xargs`, "0 0")
+	term.run("klamm config set topics/customers max.compaction.lag.ms=1s")
+	term.run("until "+strings.TrimSpace(stepsOf(t, "operate/tasks.md", "Check that a key is erased")[0].script)+"; do sleep 1; done", "erased")
 
 	term.run(`klamm topic create orders orders.dlq
 echo '{"key":"k","value":"failed","timestamp":"2020-01-01"}' | klamm topic produce orders.dlq --input json`)

@@ -227,7 +227,7 @@ func TestSearchComparesFieldsAndFailsIfItMayHaveMissedARecord(t *testing.T) {
 	}))
 	defer registry.Close()
 	s.typing("\x00\x00\x00\x00\x01\x80").expect(0, "topic produce t --file -")
-	s.expect(1, "topic consume t -e --where value.total>100", large, "pass --decode", "incomplete: 1 record(s)")
+	s.expect(1, "topic consume t -e --where value.total>100", large, "pass --schema-registry", "incomplete: 1 record(s)")
 	decoding := "topic consume t -e --schema-registry " + registry.URL
 	s.expect(1, decoding+" --filter 101", large, "the first is offset 2 of t-0")
 	s.expect(0, decoding+" --filter key=k")
