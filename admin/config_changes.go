@@ -120,13 +120,7 @@ func (c *Client) topicDefault(ctx context.Context, name string) *ConfigEntry {
 	if len(key.Synonyms) == 0 {
 		return &ConfigEntry{Name: name, Value: new(key.Default), Source: sourceName(kmsg.ConfigSourceDefaultConfig)}
 	}
-	entries, _ := call(ctx, c, func(ctx context.Context) ([]ConfigEntry, error) { // the principal may lack the right
-		brokers, err := c.adm.ListBrokers(ctx)
-		if len(brokers) == 0 {
-			return nil, err
-		}
-		return c.configs(ctx, BrokerResource(brokers[0].NodeID))
-	})
+	entries, _ := call(ctx, c, c.configsOfAnyBroker) // the principal may lack the right
 	for _, synonym := range key.Synonyms {
 		if i := slices.IndexFunc(entries, func(e ConfigEntry) bool { return e.Name == synonym.Name && e.Value != nil }); i >= 0 {
 			return &ConfigEntry{Name: name, Value: inUnitOf(name, synonym.Name, entries[i].Value), Source: entries[i].Source}
@@ -181,7 +175,7 @@ func (c *Client) NewTopicWarnings(ctx context.Context, t NewTopic) []string {
 	required, notSet := strconv.Atoi(t.Configs[minISRKey])
 	if notSet != nil {
 		inherited, _ := call(ctx, c, func(ctx context.Context) (map[string]int, error) { // the topic may not exist yet
-			return minInSyncReplicas(ctx, c.kgo, []topicMetadata{{Topic: &t.Name}})
+			return minInSyncReplicas(ctx, &configReader{c: c}, []topicMetadata{{Topic: &t.Name}})
 		})
 		required = inherited[t.Name]
 	}

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/config"
@@ -124,6 +123,21 @@ func (c *Client) configs(ctx context.Context, r ConfigResource) ([]ConfigEntry, 
 	return configsFrom(ctx, &configReader{c: c}, r)
 }
 
+// configsOfAnyBroker returns the configs of the first running broker that responds within searchTimeout. It begins
+// with the bootstrap broker, which is known to be reachable.
+func (c *Client) configsOfAnyBroker(ctx context.Context) (entries []ConfigEntry, _ error) {
+	brokers, err := c.brokers(ctx)
+	brokers, seed := unfenced(brokers), text(c.seed.Load())
+	slices.SortStableFunc(brokers, func(a, b Broker) int { return boolInt(b.Address == seed) - boolInt(a.Address == seed) })
+	for _, b := range brokers {
+		entries, err = configsFrom(ctx, c.brokerWithin(c.withLinkDelay(searchTimeout), b.ID), BrokerResource(b.ID))
+		if !isNoResponse(err) || ctx.Err() != nil {
+			break
+		}
+	}
+	return entries, err
+}
+
 func configsFrom(ctx context.Context, node kmsg.Requestor, r ConfigResource) ([]ConfigEntry, error) {
 	all, err := describeConfigs(ctx, node, []ConfigResource{r})
 	if entries, ok := all[r]; ok || err != nil {
@@ -225,12 +239,9 @@ func (c *Client) checkConfigNames(ctx context.Context, r ConfigResource, changes
 	}
 	known, err := c.configs(ctx, r)
 	if r.Type == kmsg.ConfigResourceTypeBroker && err == nil && r.Name == "" {
-		var brokers kadm.BrokerDetails
-		if brokers, err = c.adm.ListBrokers(ctx); len(brokers) > 0 {
-			var all []ConfigEntry // the default lists only what is set
-			all, err = c.configs(ctx, BrokerResource(brokers[0].NodeID))
-			known = append(known, all...)
-		}
+		var all []ConfigEntry // the default lists only what is set
+		all, err = c.configsOfAnyBroker(ctx)
+		known = append(known, all...)
 	}
 	if err != nil {
 		return nil

@@ -28,6 +28,8 @@ type offsetsBroker struct {
 	deleted      string // a topic that Metadata does not know
 	// hangingPeer adds a second broker, which never responds.
 	hangingPeer bool
+	// edit, if set, may change each response before it is sent.
+	edit func(kmsg.Request, kmsg.Response)
 }
 
 func (b *offsetsBroker) client(t *testing.T) *Client {
@@ -115,7 +117,17 @@ func (b *offsetsBroker) respond(req kmsg.Request) kmsg.Response {
 			resp.Topics = append(resp.Topics, topic)
 		}
 	}
+	if b.edit != nil {
+		b.edit(req, resp)
+	}
 	return resp
+}
+
+// addAPIs adds the newest versions of some APIs to an ApiVersions response.
+func addAPIs(resp *kmsg.ApiVersionsResponse, keys ...kmsg.Key) {
+	for _, key := range keys {
+		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MaxVersion: key.Request().MaxVersion()})
+	}
 }
 
 func emptyGroup() *groupState {

@@ -48,7 +48,7 @@ func (c *Client) addMinISRRisks(ctx context.Context, plan *Plan) error {
 	for _, name := range slices.Sorted(maps.Keys(factors)) {
 		topics = append(topics, topicMetadata{Topic: &name})
 	}
-	required, err := minInSyncReplicas(ctx, c.kgo, topics)
+	required, err := minInSyncReplicas(ctx, &configReader{c: c}, topics)
 	var risks problems
 	for _, t := range topics {
 		risks.add(fmt.Sprintf("topic %q", *t.Topic), checkMinISR(required[*t.Topic], factors[*t.Topic]))

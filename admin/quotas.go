@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/internal/base/grammar"
@@ -42,7 +43,7 @@ type Quota struct {
 // Quotas lists all client quotas by entity.
 func (c *Client) Quotas(ctx context.Context) ([]Quota, error) {
 	return call(ctx, c, func(ctx context.Context) ([]Quota, error) {
-		described, err := c.adm.DescribeClientQuotas(ctx, false, nil)
+		described, err := c.describeQuotas(ctx, kmsg.NewPtrDescribeClientQuotasRequest())
 		quotas := []Quota{}
 		for _, d := range described {
 			q := Quota{Entity: QuotaEntity{}, Limits: map[string]float64{}}
@@ -57,6 +58,16 @@ func (c *Client) Quotas(ctx context.Context) ([]Quota, error) {
 		slices.SortFunc(quotas, func(a, b Quota) int { return strings.Compare(a.Entity.String(), b.Entity.String()) })
 		return quotas, err
 	})
+}
+
+func (c *Client) describeQuotas(
+	ctx context.Context, req *kmsg.DescribeClientQuotasRequest,
+) ([]kmsg.DescribeClientQuotasResponseEntry, error) {
+	resp, err := req.RequestWith(ctx, c.respondingBroker(ctx))
+	if err != nil {
+		return nil, err
+	}
+	return resp.Entries, convert(kerr.ErrorForCode(resp.ErrorCode), text(resp.ErrorMessage))
 }
 
 // QuotaChanges maps limits to their new values. A nil value removes the limit.
@@ -87,16 +98,16 @@ func (c *Client) AlterQuota(ctx context.Context, entity QuotaEntity, changes Quo
 
 // QuotaOf returns the limits that are set on exactly this entity.
 func (c *Client) QuotaOf(ctx context.Context, entity QuotaEntity) (map[string]float64, error) {
-	var filter []kadm.DescribeClientQuotaComponent
+	req := &kmsg.DescribeClientQuotasRequest{Strict: true}
 	for kind, name := range entity {
-		component := kadm.DescribeClientQuotaComponent{Type: kind, MatchName: name, MatchType: kmsg.QuotasMatchTypeExact}
+		component := kmsg.DescribeClientQuotasRequestComponent{EntityType: kind, Match: name, MatchType: kmsg.QuotasMatchTypeExact}
 		if name == nil {
 			component.MatchType = kmsg.QuotasMatchTypeDefault
 		}
-		filter = append(filter, component)
+		req.Components = append(req.Components, component)
 	}
 	return call(ctx, c, func(ctx context.Context) (map[string]float64, error) {
-		described, err := c.adm.DescribeClientQuotas(ctx, true, filter)
+		described, err := c.describeQuotas(ctx, req)
 		limits := make(map[string]float64)
 		for _, d := range described {
 			for _, v := range d.Values {

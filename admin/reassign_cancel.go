@@ -83,7 +83,7 @@ func (c *Client) PlanCancel(ctx context.Context, topics map[string][]int32) (*Ca
 			plan.Remaining -= boolInt(l.moving[p.key()].needsThrottle())
 		}
 		var warnings problems
-		required, err := minInSyncReplicas(ctx, c.kgo, affected)
+		required, err := minInSyncReplicas(ctx, &configReader{c: c}, affected)
 		warnings.add("min.insync.replicas was not checked", err)
 		for _, p := range plan.Partitions {
 			if need := min(required[p.Topic], len(p.Replicas)); len(p.ISR) < need {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -86,7 +88,7 @@ func (c *Client) TokensWithHMACs(ctx context.Context, owners ...string) ([]Token
 
 func (c *Client) tokens(ctx context.Context, owners []string, withHMACs bool) ([]Token, error) {
 	return call(ctx, c, func(ctx context.Context) ([]Token, error) {
-		described, err := c.adm.DescribeDelegationTokens(ctx, users(owners)...)
+		described, err := c.describeTokens(ctx, owners)
 		tokens := []Token{}
 		for _, t := range described {
 			tokens = append(tokens, tokenOf(t, withHMACs))
@@ -94,6 +96,37 @@ func (c *Client) tokens(ctx context.Context, owners []string, withHMACs bool) ([
 		slices.SortFunc(tokens, func(a, b Token) int { return cmp.Or(a.Issued.Compare(b.Issued), strings.Compare(a.ID, b.ID)) })
 		return tokens, err
 	})
+}
+
+// describeTokens does not use kadm's request, which cannot be sent to a particular broker.
+func (c *Client) describeTokens(ctx context.Context, owners []string) (tokens []kadm.DelegationToken, _ error) {
+	req := kmsg.NewPtrDescribeDelegationTokenRequest()
+	for _, name := range owners {
+		req.Owners = append(req.Owners, kmsg.DescribeDelegationTokenRequestOwner{PrincipalType: "User", PrincipalName: name})
+	}
+	resp, err := req.RequestWith(ctx, c.respondingBroker(ctx))
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range resp.TokenDetails {
+		t := kadm.DelegationToken{
+			TokenID:                 d.TokenID,
+			HMAC:                    d.HMAC,
+			Owner:                   kadm.Principal{Type: d.PrincipalType, Name: d.PrincipalName},
+			TokenRequesterPrincipal: kadm.Principal{Type: d.TokenRequesterPrincipalType, Name: d.TokenRequesterPrincipalName},
+			IssueTimestamp:          time.UnixMilli(d.IssueTimestamp).UTC(),
+			ExpiryTimestamp:         time.UnixMilli(d.ExpiryTimestamp).UTC(),
+			MaxTimestamp:            time.UnixMilli(d.MaxTimestamp).UTC(),
+		}
+		if resp.Version < 3 { // Before KIP-373, only the owner could request a token.
+			t.TokenRequesterPrincipal = t.Owner
+		}
+		for _, r := range d.Renewers {
+			t.Renewers = append(t.Renewers, kadm.Principal{Type: r.PrincipalType, Name: r.PrincipalName})
+		}
+		tokens = append(tokens, t)
+	}
+	return tokens, kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // tokenPropagation is how long a broker may take to learn of a new token.
@@ -105,7 +138,7 @@ func (c *Client) findToken(ctx context.Context, id string) (kadm.DelegationToken
 	// The ID is not repeated, in case it is an HMAC that was given by mistake.
 	notFound := refusal(protocol.ErrDelegationTokenNotFound, new("no token has this ID, or the principal may not see it; klamm user token list shows the IDs"))
 	return repeat(ctx, tokenPropagation, func() (kadm.DelegationToken, error) {
-		tokens, err := c.adm.DescribeDelegationTokens(ctx)
+		tokens, err := c.describeTokens(ctx, nil)
 		if i := slices.IndexFunc(tokens, func(t kadm.DelegationToken) bool { return t.TokenID == id }); i >= 0 {
 			return tokens[i], nil
 		}

@@ -35,7 +35,7 @@ func (c *Client) Credentials(ctx context.Context) ([]Credential, error) {
 	return call(ctx, c, func(ctx context.Context) ([]Credential, error) {
 		// kadm asks for all users with a null list, to which Kafka never responds if it denies the request.
 		req := &kmsg.DescribeUserSCRAMCredentialsRequest{Users: []kmsg.DescribeUserSCRAMCredentialsRequestUser{}}
-		resp, err := req.RequestWith(ctx, c.kgo)
+		resp, err := req.RequestWith(ctx, c.respondingBroker(ctx))
 		if err != nil {
 			return nil, err
 		}
