@@ -99,10 +99,10 @@ func (r *GroupHistory) refused(code protocol.Error, message *string) error {
 		message = new(termsafe.Line(*message))
 	}
 	err := fmt.Errorf("group %q: %w", r.ID, refusal(code, message))
-	switch code {
-	case protocol.ErrNotCoordinator, protocol.ErrCoordinatorNotAvailable, protocol.ErrCoordinatorLoadInProgress:
+	switch {
+	case isCoordinatorChange(code):
 		return err
-	case protocol.ErrGroupAuthorizationFailed:
+	case code == protocol.ErrGroupAuthorizationFailed:
 		err = fmt.Errorf("%w; the command needs Describe on the group", err)
 	}
 	return finalError{err}

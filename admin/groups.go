@@ -7,12 +7,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/klamm/klamm/internal/wire"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -147,6 +147,7 @@ type groupState struct {
 	*Group
 	partitions map[topicIndex]*GroupPartition
 	missing    problems
+	listedAt   time.Time // a time by which the coordinator had listed the group
 }
 
 func (g *groupState) partition(topic string, index int32) *GroupPartition {
@@ -163,12 +164,13 @@ func (c *Client) describeGroups(ctx context.Context, summaries []GroupSummary) [
 
 // describeGroupsWithin does not ask for the members of a group to which the access is known to be limited.
 func (c *Client) describeGroupsWithin(ctx context.Context, summaries []GroupSummary, access map[string]GroupAccess) []*Group {
-	states := make([]groupState, len(summaries))
+	states, listedAt := make([]groupState, len(summaries)), time.Now()
 	var running errgroup.Group
 	running.SetLimit(groupConcurrency)
 	for i, summary := range summaries {
 		g := &states[i]
 		g.Group, g.partitions = &Group{GroupSummary: summary, Members: []GroupMember{}}, make(map[topicIndex]*GroupPartition)
+		g.listedAt = listedAt
 		running.Go(func() error {
 			g.Access = access[g.ID]
 			c.fetchMembersAndOffsets(ctx, g)
@@ -223,7 +225,7 @@ func (c *Client) fetchOffsets(ctx context.Context, g *groupState) error {
 // fetchCommittedOffsets does not use kadm, which merges the topics that have no name.
 func (c *Client) fetchCommittedOffsets(ctx context.Context, g *groupState) error {
 	g.metadata = make(map[topicIndex]string)
-	resp, err := c.offsetFetch(ctx, g.GroupSummary)
+	resp, err := c.offsetFetch(ctx, g.GroupSummary, g.listedAt)
 	if err != nil {
 		return err
 	}
@@ -240,17 +242,6 @@ func (c *Client) fetchCommittedOffsets(ctx context.Context, g *groupState) error
 		}
 	}
 	return cmp.Or(kerr.ErrorForCode(resp.ErrorCode), err)
-}
-
-// offsetFetch asks the broker that has listed the group. It leaves only the retries and the versions before 8 to
-// franz-go, which would read the metadata of all the group's topics and keep it in its cache.
-func (c *Client) offsetFetch(ctx context.Context, g GroupSummary) (*kmsg.OffsetFetchResponse, error) {
-	req := &kmsg.OffsetFetchRequest{Group: g.ID, Groups: []kmsg.OffsetFetchRequestGroup{{Group: g.ID, MemberEpoch: -1}}}
-	response, err := c.neededBroker(g.Coordinator).Request(ctx, wire.OffsetFetchByName{OffsetFetchRequest: req})
-	if resp, _ := response.(*kmsg.OffsetFetchResponse); err == nil && len(resp.Groups) == 1 && resp.Groups[0].ErrorCode == 0 {
-		return resp, nil
-	}
-	return (&kmsg.OffsetFetchRequest{Group: g.ID}).RequestWith(ctx, c.kgo)
 }
 
 // nameTopics looks up the names that an OffsetFetch v10 response lacks. franz-go takes them from

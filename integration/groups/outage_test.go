@@ -79,6 +79,8 @@ func TestOffsetsAreReadableBehindAnUnreplicatedCommit(t *testing.T) {
 	w.Node(id).Restart()
 	expect("quiet", "10")
 	check.Equal(t, "the result for the last commit", readOffset(w, id, "busy"), protocol.ErrCoordinatorLoadInProgress.Error())
+	stdout, stderr, _ := harness.Run(t, "group", "describe", "busy", "-b", w.Node(id).Address)
+	check.Contains(t, stdout+stderr, "its last commit is not replicated yet")
 	first.Restart()
 	expect("busy", "11")
 }
