@@ -170,7 +170,7 @@ func (v *viewer) replicasCard(q query, id int32, partitions []admin.PartitionEnd
 				role = pill(warn, "out of sync")
 			}
 			return []any{
-				link(to("/topic", "name", p.Topic, "q", p.Partition), named(p.String())), role, breakable(cmp.Or(paths[p.TopicPartition], "–")),
+				nameLink(to("/topic", "name", p.Topic, "q", p.Partition), p.String()), role, breakable(cmp.Or(paths[p.TopicPartition], "–")),
 				size(sizeIn(sizes, p.TopicPartition)), rates.of(p.Topic, p.Partition).recordsText(),
 			}
 		}))

@@ -9,7 +9,8 @@
 // joins a consumer group.
 //
 // Pages leave out the links, cards and figures that the cluster would deny to the viewer (rights.go). A page requests
-// the probes that find this out, and the viewer's goroutines send them (rights_check.go).
+// the probes that find this out, and the viewer's goroutines send them (rights_check.go). Denied links are removed
+// from each page after it has been rendered (links.go).
 //
 // The console is read-only unless Config.AllowChanges is set. To make a change, the user then submits two forms.
 // The first creates a proposal, which stays in memory, and the second confirms that proposal by its ID

@@ -51,7 +51,8 @@ func withoutOffset(d *admin.Group) g.Node {
 
 func groupCells(d *admin.Group) []any {
 	return []any{
-		groupLink(d.ID), d.Type, groupState(d.State), countOf(d, d.Members), countOf(d, d.Partitions),
+		choose(d.Access == admin.OnlyListed, named(groupName(d.ID)), groupLink(d.ID)),
+		d.Type, groupState(d.State), countOf(d, d.Members), countOf(d, d.Partitions),
 		group(g.If(len(d.Problems) > 0, pill(warn, choose(d.Access == admin.OnlyListed, "needs Describe", "incomplete"))), " ", totalLag(d), withoutOffset(d)),
 	}
 }
@@ -94,10 +95,11 @@ func (v *viewer) groupDetails(ctx context.Context, q query) (g.Node, error) {
 	default:
 		view = card(filter, lagTable(q, d.Partitions))
 	}
+	mayReset := d.Access != admin.OnlyListed && !d.Denies(kmsg.ACLOperationRead)
 	return group(
 		title(group(link("/groups", "Groups"), " / ", named(d.ID)), groupState(d.State),
 			group("Type ", d.Type, " · Coordinator ", d.Coordinator, g.If(d.Assignor != "", g.Text(" · Assignor "+clip(d.Assignor)))),
-			g.If(!d.Denies(kmsg.ACLOperationRead), v.changeButton(to("/reset", "id", d.ID), "Reset offsets"))),
+			g.If(mayReset, v.changeButton(to("/reset", "id", d.ID), "Reset offsets"))),
 		notice(warn, d.Problems),
 		el("div.columns",
 			card(el("div.bar", el("h2", "Lag"), el("strong", totalLag(d)), withoutOffset(d)), v.trendChart(groupLag, d.ID, "Lag over time")),
@@ -129,7 +131,7 @@ func lagTable(q query, partitions []admin.GroupPartition) g.Node {
 			owner = mono(clip(p.Members[0]))
 		}
 		unread := to("/records", "name", p.Topic, "partition", p.Partition, "from", max(p.Offset, 0))
-		return []any{link(unread, named(name(p))), owner, number(p.Offset), number(p.HighWatermark), number(p.Lag)}
+		return []any{nameLink(unread, name(p)), owner, number(p.Offset), number(p.HighWatermark), number(p.Lag)}
 	})
 }
 

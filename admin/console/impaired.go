@@ -52,7 +52,7 @@ func impairments(h *admin.Health) (all []*impairment) {
 func (row *impairment) topicLinks() g.Node {
 	names := slices.SortedFunc(maps.Keys(row.topics), func(a, b string) int { return cmp.Or(usersFirst(a, b), cmp.Compare(a, b)) })
 	listed := g.Map(names[:min(len(names), maxListedNames)], func(name string) g.Node {
-		return el("span", link(to("/topic", "name", name, "impaired", 1), named(name)), el("small", " (", number(row.topics[name]), ")"))
+		return el("span", nameLink(to("/topic", "name", name, "impaired", 1), name), el("small", " (", number(row.topics[name]), ")"))
 	})
 	more := len(names) - len(listed)
 	return el("div.names", listed, g.If(more > 0, link(to("/topics", "impaired", 1), "and ", number(more), " more")))

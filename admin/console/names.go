@@ -64,11 +64,11 @@ func named(name string) g.Node {
 	return choose[g.Node](len(name) > shortName, breakable(clip(name)), el("span.whole", name))
 }
 
-func topicLink(name string) g.Node { return link(to("/topic", "name", name), named(name)) }
+func topicLink(name string) g.Node { return nameLink(to("/topic", "name", name), name) }
 
-func groupLink(id string) g.Node {
-	return link(to("/group", "id", id), named(choose(id == "", "(empty ID)", id)))
-}
+func groupLink(id string) g.Node { return nameLink(to("/group", "id", id), groupName(id)) }
+
+func groupName(id string) string { return choose(id == "", "(empty ID)", id) }
 
 // isInternal goes by the convention, for lists that have only the names of topics.
 func isInternal(topic string) bool { return strings.HasPrefix(topic, "__") }

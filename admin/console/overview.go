@@ -154,7 +154,7 @@ func (v *viewer) reassignmentsCard(ctx context.Context) g.Node {
 		el("div.bar", el("h2", "Reassignments"), muted("Showing ", len(shown), " of ", number(len(moves.Partitions)))),
 		table(shown, []string{"Partition.name", "From", "To", "New replicas"}, func(m admin.Reassignment) []any {
 			name := fmt.Sprintf("%s-%d", m.Topic, m.Partition)
-			return []any{link(to("/explain", "name", name), named(name)), ids(m.From...), ids(m.To...), g.Map(m.Copies, copyProgress)}
+			return []any{nameLink(to("/explain", "name", name), name), ids(m.From...), ids(m.To...), g.Map(m.Copies, copyProgress)}
 		})))
 }
 

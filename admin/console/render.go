@@ -122,6 +122,7 @@ func (v *viewer) render(w http.ResponseWriter, r *http.Request, p page) {
 	if err != nil {
 		f := failureOf(v.needs(p.rights, err))
 		content, status = group(content, el("section.card.failure", el("h1", f.title), el("p", advice(f.message)), button("/", "Back to the overview"))), f.status
+		reloads = reloads && status != http.StatusForbidden
 	}
 	if file, ok := content.(attachment); ok {
 		w.Header().Set("Content-Type", "application/octet-stream")
@@ -135,7 +136,7 @@ func (v *viewer) render(w http.ResponseWriter, r *http.Request, p page) {
 		w.Header().Set("Refresh", refreshSeconds)
 	}
 	document := v.layout(r, p.section, q, reloads, group(content, g.If(err == nil, v.onlyPermitted(p))))
-	v.send(w, status, v.withoutDeniedLinks(rendered(document)))
+	v.send(w, status, v.withoutDeniedLinks(r, rendered(document)))
 }
 
 func rendered(document g.Node) []byte {

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net/http"
@@ -82,29 +81,6 @@ func (v *viewer) lacksAny() bool {
 		}
 	}
 	return false
-}
-
-// withoutDeniedLinks removes the links to denied pages from a rendered page, together with their text, so that no
-// page can forget to. It cannot match a name or a record, because angle brackets and quotes are escaped in those.
-func (v *viewer) withoutDeniedLinks(document []byte) []byte {
-	if !v.lacksAny() {
-		return document
-	}
-	const start, end = `<a href="`, "</a>"
-	pages, kept := v.pages(), make([]byte, 0, len(document))
-	for {
-		before, target, found := bytes.Cut(document, []byte(start))
-		kept = append(kept, before...)
-		if !found {
-			return kept
-		}
-		path := target[:bytes.IndexAny(target, `?"`)]
-		if v.lacks(pages[string(path)].rights) {
-			_, document, _ = bytes.Cut(target, []byte(end))
-		} else {
-			kept, document = append(kept, start...), target
-		}
-	}
 }
 
 // diskColumn returns a table's column of figures from the log directories, which need Describe on the cluster.

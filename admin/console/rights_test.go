@@ -3,11 +3,15 @@ package console
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	g "maragu.dev/gomponents"
 
 	"github.com/klamm/klamm/protocol"
 )
@@ -128,10 +132,35 @@ func TestDeniedLinksAreRemovedButNoText(t *testing.T) {
 	v := New(Config{}).anyone
 	v.rights = map[string]*rightCheck{readMetadataLog: {isDenied: true}}
 	allowed := group(link("/acls", text), hidden("q", text), link("?page=2", "Next"))
-	denied := group(link(to("/explain", "name", text), named(text)), tab("/timeline", true, "Timeline"))
-	got := v.withoutDeniedLinks(rendered(group(denied, allowed, denied)))
-	if want := rendered(allowed); string(got) != string(want) {
+	denied := group(link(to("/explain", "name", text), text), tab("/timeline", true, "Timeline"), button("/state", "Later"))
+	r := httptest.NewRequest(http.MethodGet, "/", nil)
+	got := v.withoutDeniedLinks(r, rendered(group(denied, allowed, nameLink("/explain", text), denied)))
+	if want := rendered(group(allowed, named(text))); string(got) != string(want) {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestOnlyABrowserThatMayChangeIsOfferedChanges(t *testing.T) {
+	c := New(Config{AllowChanges: true})
+	for peer, isOffered := range map[string]bool{"127.0.0.1:50000": true, "192.0.2.7:50000": false} {
+		r, w := httptest.NewRequest(http.MethodGet, "http://localhost/topics", nil), httptest.NewRecorder()
+		r.RemoteAddr = peer
+		c.anyone.render(w, r, page{build: func(context.Context, query) (g.Node, error) {
+			return c.anyone.changeButton("/new-topic", "New topic"), nil
+		}})
+		if strings.Contains(w.Body.String(), "New topic") != isOffered {
+			t.Errorf("%s should be offered the change: %t; got %s", peer, isOffered, w.Body)
+		}
+	}
+}
+
+func TestDeniedPageDoesNotLinkToItself(t *testing.T) {
+	w := httptest.NewRecorder()
+	New(Config{}).anyone.render(w, httptest.NewRequest(http.MethodGet, "/acls", nil), page{
+		build: func(context.Context, query) (g.Node, error) { return nil, protocol.ErrClusterAuthorizationFailed },
+	})
+	if w.Code != http.StatusForbidden || strings.Contains(w.Body.String(), `href="?`) {
+		t.Errorf("status %d: %s", w.Code, w.Body)
 	}
 }
 

@@ -38,11 +38,11 @@ func transactionsCard(q query, report *admin.TransactionReport) g.Node {
 
 func transactionCells(t admin.Transaction) []any {
 	partitions := g.Map(t.Partitions[:min(len(t.Partitions), maxListedNames)], func(p admin.TransactionPartition) g.Node {
-		name := named(fmt.Sprint(p.Topic, "-", p.Partition))
+		name := fmt.Sprint(p.Topic, "-", p.Partition)
 		if p.StartOffset < 0 {
-			return el("div", name)
+			return el("div", named(name))
 		}
-		return el("div", link(to("/records", "name", p.Topic, "partition", p.Partition, "from", p.StartOffset), name), " ",
+		return el("div", nameLink(to("/records", "name", p.Topic, "partition", p.Partition, "from", p.StartOffset), name), " ",
 			el("small.whole", "from offset ", number(p.StartOffset), ", ", number(p.HeldRecords), " held back"))
 	})
 	more := len(t.Partitions) - len(partitions)

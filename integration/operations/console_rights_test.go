@@ -28,9 +28,12 @@ func startShopTeam(t *testing.T) *team {
 	return tm
 }
 
+// consoleLinks matches the links to pages of the console.
+var consoleLinks = regexp.MustCompile(`<a [^>]*href="([/?][^"]*)"`)
+
 // followLinks loads one page of each path and view that links lead to from the overview, and returns them by those.
 func followLinks(t *testing.T, visitor *pagetest.Site) map[string]string {
-	links, pages := regexp.MustCompile(`<a [^>]*href="([/?][^"]*)"`), map[string]string{}
+	pages := map[string]string{}
 	for queue := []*url.URL{{Path: "/"}}; len(queue) > 0; queue = queue[1:] {
 		next := queue[0]
 		kind := strings.TrimSpace(next.Path + " " + next.Query().Get("view"))
@@ -38,7 +41,7 @@ func followLinks(t *testing.T, visitor *pagetest.Site) map[string]string {
 			continue
 		}
 		pages[kind] = visitor.Shows(next.RequestURI(), http.StatusOK)
-		for _, link := range links.FindAllStringSubmatch(pages[kind], -1) {
+		for _, link := range consoleLinks.FindAllStringSubmatch(pages[kind], -1) {
 			target, err := next.Parse(html.UnescapeString(link[1]))
 			check.NoError(t, err)
 			queue = append(queue, target)
@@ -138,4 +141,81 @@ func TestPagesOfATeamAndAnAdministratorInChromium(t *testing.T) {
 			b.checkLayout("shop-" + user + "-" + name)
 		}
 	}
+}
+
+// followAllLinks loads every page that links lead to from a page, and reports each link that is denied. It leaves
+// out the manual, and loads only a few pages of the timeline, whose links never end.
+func followAllLinks(t *testing.T, visitor *pagetest.Site, who, page string) {
+	const maxPagesOfAKind = 8
+	type step struct {
+		url  *url.URL
+		page string
+	}
+	seen, loaded := map[string]bool{}, map[string]int{}
+	for queue := []step{{&url.URL{Path: "/"}, page}}; len(queue) > 0; queue = queue[1:] {
+		for _, link := range consoleLinks.FindAllStringSubmatch(queue[0].page, -1) {
+			target, err := queue[0].url.Parse(html.UnescapeString(link[1]))
+			check.NoError(t, err)
+			q := target.Query()
+			kind := strings.Join([]string{target.Path, q.Get("view"), q.Get("name"), q.Get("id")}, " ")
+			if seen[target.RequestURI()] || loaded[kind] == maxPagesOfAKind || target.Path == "/manual" {
+				continue
+			}
+			seen[target.RequestURI()] = true
+			loaded[kind]++
+			status, next := visitor.Get(target.RequestURI())
+			if status == http.StatusForbidden {
+				t.Errorf("%s: %s links to %s, which is denied", who, queue[0].url, target)
+				continue
+			}
+			queue = append(queue, step{target, next})
+		}
+	}
+}
+
+func TestNoLinkLeadsToADenial(t *testing.T) {
+	t.Parallel()
+	tm := startShopTeam(t)
+	principals := map[string][]string{
+		"bob":      nil,
+		"monitor":  {"describe cluster topic:* group:*"},
+		"auditor":  {"describe cluster topic:* group:*", "describe-configs cluster topic:* group:*"},
+		"lister":   {"describe cluster"},
+		"producer": {"write topic:shop.orders"},
+		"consumer": {"read topic:shop.orders group:shop.orders-readers", "describe topic:payroll group:payroll-readers"},
+		"creator":  {"create topic:new. --prefixed"},
+	}
+	for user, rules := range principals {
+		tm.setPassword(user, harness.Password(user))
+		for _, rule := range rules {
+			tm.run("acl add User:" + user + " " + rule)
+		}
+	}
+	tm.run("acl add User:admin describe topic:last") // the broker has applied all earlier rules once it lists this one
+	tm.Await("the ACLs", func() bool {
+		acls, err := tm.admin.ACLs(tm.Within(), admin.ACLFilter{Principal: "User:admin"})
+		return err == nil && len(acls) > 0
+	})
+	s, visitors := tm.startWithCertificate("--allow-changes --timeout 1m"), map[string]*pagetest.Site{}
+	for user := range principals {
+		visitors[user] = tm.logIn(s, user)
+		followAllLinks(t, visitors[user], user, visitors[user].Shows("/", http.StatusOK))
+	}
+
+	// Names remain as text, and only those with the permission remain links.
+	visitors["monitor"].Shows("/group?id=payroll-readers", http.StatusOK, "payroll-0 – 1 2 1")
+	check.Contains(t, visitors["consumer"].Shows("/group?id=shop.orders-readers", http.StatusOK), `href="/records?`)
+	check.Contains(t, visitors["consumer"].Shows("/topics", http.StatusOK), `href="/search?name=shop.orders"`)
+	if page := visitors["lister"].Shows("/groups", http.StatusOK, "payroll-readers"); strings.Contains(page, `href="/group?`) {
+		t.Errorf("a group that is only listed has a link: %s", page)
+	}
+	visitors["lister"].Shows("/group?id=payroll-readers", http.StatusOK, "!Reset offsets")
+
+	create := func(user, topic string, texts ...string) {
+		v := visitors[user]
+		review := v.Post("/new-topic", v.Shows("/new-topic", http.StatusOK), "name="+topic, http.StatusOK)
+		followAllLinks(t, v, user, v.Post("/confirm", review, "", http.StatusOK, texts...))
+	}
+	create("creator", "new.a", "Created the topic new.a", "!Open the topic", "!Send a record")
+	create("bob", "shop.new", "Open the topic Send a record")
 }
