@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,7 +29,9 @@ func nameLink(href, name string) g.Node { return link(href, g.Attr(nameMark), na
 // renderedLink matches a link, button or tab that leads to a page of the console. Its groups are the path, the query,
 // the later attributes and the content. It cannot match a name or a record, because angle brackets and quotes are
 // escaped in those.
-var renderedLink = regexp.MustCompile(`(?s)<a [^>]*?href="(/[^"?]*)\??([^"]*)"([^>]*)>(.*?)</a>`)
+var renderedLink = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?s)<a [^>]*?href="(/[^"?]*)\??([^"]*)"([^>]*)>(.*?)</a>`)
+})
 
 // topicOperations has the operation that a path needs on the topic in its parameter name.
 var topicOperations = map[string]kmsg.ACLOperation{
@@ -43,11 +46,11 @@ var topicOperations = map[string]kmsg.ACLOperation{
 // withoutDeniedLinks removes the links to denied pages from a rendered page, so that no page can forget to. The
 // text of a nameLink remains, and any other link is removed together with its text.
 func (v *viewer) withoutDeniedLinks(r *http.Request, document []byte) []byte {
-	links := renderedLink.FindAllSubmatch(document, -1)
+	links := renderedLink().FindAllSubmatch(document, -1)
 	pages, actions, isReadOnly := v.pages(), v.actions(), v.mayChange(r) != nil
 	deniesOnTopic := v.topicDenials(r, links)
-	return renderedLink.ReplaceAllFunc(document, func(whole []byte) []byte {
-		parts := renderedLink.FindSubmatch(whole)
+	return renderedLink().ReplaceAllFunc(document, func(whole []byte) []byte {
+		parts := renderedLink().FindSubmatch(whole)
 		path, attributes, content := string(parts[1]), string(parts[3]), parts[4]
 		_, isAction := actions[path]
 		isDenied := v.lacks(pages[path].rights) || (isAction && isReadOnly) || deniesOnTopic(topicOf(parts))
