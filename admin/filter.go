@@ -19,7 +19,8 @@ import (
 type Filter struct {
 	evaluate  func(*fieldfilter.Matcher, *Record) fieldfilter.Result
 	condition fieldfilter.Condition
-	isText    bool // it searches the text of the key or the value
+	// findsPieces is set if the filter may be meant to find a piece of the stored bytes.
+	findsPieces bool
 }
 
 // Hints says which comparisons of ParseWhere have not met a field of a fitting type in any record so far.
@@ -40,7 +41,7 @@ func (s Selection) evaluate(m *fieldfilter.Matcher, r *Record) fieldfilter.Resul
 		own := f.evaluate(m, r)
 		// The user sees the undecoded text, such as JSON with its spaces, and may search for a part of it.
 		isDecoded := r.DecodedKey != nil || r.DecodedValue != nil
-		if own != fieldfilter.True && s.DecodeOnlyToMatch && f.isText && isDecoded {
+		if own != fieldfilter.True && s.DecodeOnlyToMatch && f.findsPieces && isDecoded {
 			if f.evaluate(m, new(r.undecoded())) == fieldfilter.True {
 				continue
 			}
@@ -96,16 +97,19 @@ func (r *Record) mayHaveSchema(data []byte, header string) bool {
 // describesSchemas is false for a decoder that tells only by DecodeError that it has left a part encoded.
 func (r *Record) describesSchemas() bool { return r.KeySchema != nil || r.ValueSchema != nil }
 
+// exists is false if a decoder has ruled out that the data has a schema.
+func (s *Schema) exists() bool { return s != nil && (!s.IsDoubtful || s.ID != "") }
+
 func (r *Record) keyIsUnread() bool {
 	if r.describesSchemas() {
-		return r.KeySchema != nil && r.DecodedKey == nil
+		return r.KeySchema.exists() && r.DecodedKey == nil
 	}
 	return r.DecodeError != "" && r.keyIsEncoded()
 }
 
 func (r *Record) valueIsUnread() bool {
 	if r.describesSchemas() {
-		return r.ValueSchema != nil && r.DecodedValue == nil
+		return r.ValueSchema.exists() && r.DecodedValue == nil
 	}
 	return r.DecodeError != "" && r.valueIsEncoded()
 }
@@ -117,21 +121,34 @@ func (r *Record) hasUnreadPart() bool {
 	return (r.keyIsUnread() && !isDoubtful(r.KeySchema)) || (r.valueIsUnread() && !isDoubtful(r.ValueSchema))
 }
 
-// textFilter returns a filter whose result is Unknown if it finds nothing in a part that is not decoded.
-// A filter for binary data compares the stored bytes, and so needs no decoding.
-func textFilter(operand string, matches func(*fieldfilter.Matcher, *Record) bool, isUnread func(*Record) bool) Filter {
+// isBinary reports whether the operand of a filter is no text. Such a filter compares the stored bytes, and so
+// needs no decoding.
+func isBinary(operand string) bool {
 	wanted := grammar.Escapes(operand)
-	isBinary := strings.Contains(wanted, "\x00") || !utf8.ValidString(wanted)
-	return Filter{isText: true, evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
-		switch {
-		case matches(m, r):
-			return fieldfilter.True
-		case isBinary:
-			return fieldfilter.ResultOf(matches(m, new(r.undecoded())))
-		case isUnread(r):
+	return strings.Contains(wanted, "\x00") || !utf8.ValidString(wanted)
+}
+
+// partFilter returns a filter for the key or the value. Its result is Unknown if the part is not decoded, unless
+// a regular expression finds a piece of a value. Encoded bytes can equal a text by chance: Avro's 25 is "2".
+func partFilter(isKey, isRegexp bool, operand string, test partTest) Filter {
+	comparesBytes, findsPieces := isBinary(operand), isRegexp && !isKey
+	return Filter{findsPieces: findsPieces, evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
+		stored, decoded, isUnread := r.Value, r.DecodedValue, r.valueIsUnread()
+		if isKey {
+			stored, decoded, isUnread = r.Key, r.DecodedKey, r.keyIsUnread()
+		}
+		if isUnread && !comparesBytes {
+			if findsPieces && test(m, stored) {
+				return fieldfilter.True
+			}
 			return fieldfilter.Unknown
 		}
-		return fieldfilter.False
+		if decoded != nil && (test(m, decoded) || testString(m, test, decoded)) {
+			return fieldfilter.True
+		}
+		// Decoding removes the spaces from a JSON object whose schema is in a header.
+		isObject := decoded != nil && bytes.HasPrefix(stored, []byte("{")) && json.Valid(stored)
+		return fieldfilter.ResultOf((decoded == nil || comparesBytes || isObject) && test(m, stored))
 	}}
 }
 
@@ -153,17 +170,8 @@ func ParseFilter(text string) (Filter, error) {
 	if err != nil {
 		return Filter{}, fmt.Errorf("the filter %q is invalid: %w", text, err)
 	}
-	switch field[1] {
-	case "key":
-		matches := func(m *fieldfilter.Matcher, r *Record) bool {
-			return test(m, r.ReadableKey()) || testString(m, test, r.DecodedKey)
-		}
-		return textFilter(operand, matches, (*Record).keyIsUnread), nil
-	case "value":
-		matches := func(m *fieldfilter.Matcher, r *Record) bool {
-			return test(m, r.ReadableValue()) || testString(m, test, r.DecodedValue)
-		}
-		return textFilter(operand, matches, (*Record).valueIsUnread), nil
+	if field[1] != "" {
+		return partFilter(field[1] == "key", field[2] == "~", operand, test), nil
 	}
 	return Filter{evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
 		matches := func(h Header) bool { return h.Key == field[3] && test(m, h.Value) }
@@ -206,8 +214,16 @@ func containing(operand string) Filter {
 	text := grammar.Escapes(operand)
 	wanted := []byte(text)
 	inHeader := func(h Header) bool { return strings.Contains(h.Key, text) || bytes.Contains(h.Value, wanted) }
-	matches := func(_ *fieldfilter.Matcher, r *Record) bool {
-		return bytes.Contains(r.ReadableValue(), wanted) || bytes.Contains(r.ReadableKey(), wanted) || slices.ContainsFunc(r.Headers, inHeader)
-	}
-	return textFilter(operand, matches, (*Record).hasUnreadPart)
+	comparesBytes := isBinary(operand)
+	return Filter{findsPieces: true, evaluate: func(_ *fieldfilter.Matcher, r *Record) fieldfilter.Result {
+		switch {
+		case bytes.Contains(r.ReadableValue(), wanted), bytes.Contains(r.ReadableKey(), wanted), slices.ContainsFunc(r.Headers, inHeader):
+			return fieldfilter.True
+		case comparesBytes:
+			return fieldfilter.ResultOf(bytes.Contains(r.Value, wanted) || bytes.Contains(r.Key, wanted))
+		case r.hasUnreadPart():
+			return fieldfilter.Unknown
+		}
+		return fieldfilter.False
+	}}
 }

@@ -111,6 +111,7 @@ type Schema struct {
 	// Format is Avro, Protobuf or JSON Schema, and Name is that of the data's type. Both are empty if unknown.
 	Format, Name string
 	// IsDoubtful is set if the data has not been decoded, and may only look as if it began with an ID.
+	// If that is all but certain, ID is empty.
 	IsDoubtful bool
 	// TimeUnits has the names of the fields whose numbers are times since 1970, each with its unit.
 	TimeUnits map[string]time.Duration

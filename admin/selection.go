@@ -28,7 +28,8 @@ type Selection struct {
 
 	Decoder Decoder  // may be nil
 	Filters []Filter // a record must pass all
-	// DecodeOnlyToMatch passes the records on undecoded. A filter then also accepts a record by its undecoded bytes.
+	// DecodeOnlyToMatch passes the records on undecoded. A search for a piece of text then also finds it in the
+	// stored bytes.
 	DecodeOnlyToMatch bool
 	// OnUnreadable, if set, is called for each record that is left out although it may match: a filter
 	// needs a part that the decoder has left encoded, or a field of data that is not JSON, or a regular expression

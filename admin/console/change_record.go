@@ -31,7 +31,7 @@ func (v *viewer) recordForm(ctx context.Context, q query) (heading, fields g.Nod
 	}
 	keySchema, valueSchema, warnings := v.topicSchemas(ctx, t.Name)
 	return group(link("/topics", "Topics"), " / ", topicLink(t.Name), " / Send a record"), group(hidden("name", t.Name), notice(warn, warnings),
-		q.input("Key", "key", "Leave it empty for a record without a key."+choose(keySchema == "", "", " To be encoded, a text needs double quotes.")),
+		q.input("Key", "key", "Leave it empty for a record without a key."),
 		q.encodeOption("key", keySchema),
 		q.textarea("Value", "value", "8", choose(valueSchema == "", "It is sent as UTF-8 text, without a schema.", "Unless it is encoded, it is sent as UTF-8 text.")),
 		q.encodeOption("value", valueSchema),

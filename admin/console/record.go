@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	g "maragu.dev/gomponents"
@@ -13,31 +12,6 @@ import (
 	"github.com/klamm/klamm/admin"
 	"github.com/klamm/klamm/internal/base/grammar"
 )
-
-// tolerantDecoder leaves records undecoded after the first error, so that a page does not depend
-// on the schema registry. It must not be used with a filter, which would then miss records.
-type tolerantDecoder struct {
-	decoder admin.Decoder
-	failure atomic.Pointer[string]
-}
-
-func (d *tolerantDecoder) Decode(ctx context.Context, r *admin.Record) error {
-	if d.decoder == nil {
-		return nil
-	}
-	failure := d.failure.Load()
-	if failure != nil {
-		// The decoder can still use the schemas that it has, but must not wait for the registry again.
-		ended, cancel := context.WithCancel(ctx)
-		cancel()
-		ctx = ended
-	}
-	if err := d.decoder.Decode(ctx, r); err != nil {
-		d.failure.CompareAndSwap(nil, new(err.Error()))
-		r.DecodeError = *d.failure.Load()
-	}
-	return nil
-}
 
 // recordURL keeps the notations of the query.
 func recordURL(q query, r admin.Record) string {
@@ -78,7 +52,7 @@ func (v *viewer) record(ctx context.Context, q query) (g.Node, error) {
 	if err := q.checkNotations(); err != nil {
 		return nil, err
 	}
-	r, err := v.readRecord(ctx, q, &tolerantDecoder{decoder: v.cfg.Decoder})
+	r, err := v.readRecord(ctx, q, admin.TolerantDecoder(v.cfg.Decoder))
 	if err != nil {
 		return nil, err
 	}

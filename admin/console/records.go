@@ -43,7 +43,7 @@ func (v *viewer) records(ctx context.Context, q query) (g.Node, error) {
 	list := el("p.empty", "This partition is offline. ", link(to("/explain", "name", fmt.Sprintf("%s/%d", t.Name, p.Partition)), "Explain why"))
 	if p.Leader >= 0 {
 		selection := admin.Selection{Topic: t.Name, Partitions: []int32{p.Partition}, From: from, Limit: pageRows, ReadCommitted: q.Has("committed")}
-		selection.Decoder = &tolerantDecoder{decoder: v.cfg.Decoder}
+		selection.Decoder = admin.TolerantDecoder(v.cfg.Decoder)
 		if rows, err = v.readRows(ctx, q, selection); err != nil {
 			return v.topicTop(ctx, t, "records"), err
 		}

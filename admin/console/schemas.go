@@ -124,9 +124,9 @@ func (v *viewer) encodeRecord(ctx context.Context, q query, r *admin.Record) (wa
 	if err != nil {
 		return nil, badRequestf("The record cannot be encoded: %v", err)
 	}
-	if encodesKey && r.Value == nil {
-		warnings = append(warnings, "The tombstone does not erase records whose key has an earlier schema. "+
-			"To erase those too, follow docs/operate/tasks.md#erase-a-key.")
+	if encodesKey {
+		warnings = append(warnings, "Compaction replaces a record only if its key has the same bytes and the same partition. "+
+			"A key with an earlier schema has other bytes; see docs/operate/tasks.md#erase-a-key.")
 	}
 	return warnings, nil
 }

@@ -98,7 +98,7 @@ func (v *viewer) parseSearch(q query, now time.Time) (s admin.Search, err error)
 		s.Filters = append(s.Filters, filter)
 	}
 	if !q.Has("raw") {
-		s.Decoder = choose[admin.Decoder](len(s.Filters) > 0, v.cfg.Decoder, &tolerantDecoder{decoder: v.cfg.Decoder})
+		s.Decoder = choose(len(s.Filters) > 0, v.cfg.Decoder, admin.TolerantDecoder(v.cfg.Decoder))
 	}
 	s.Before, err = parseCursor(q.Get("before"))
 	return s, cmp.Or(err, q.checkNotations())
@@ -156,7 +156,8 @@ func (v *viewer) searchResults(ctx context.Context, q query, t *admin.Topic) (g.
 	}
 	var skipsSchemas atomic.Bool
 	s.OnUnreadable = func(r *admin.Record) {
-		if r.DecodeError == "" && (r.KeySchema != nil || r.ValueSchema != nil) && r.DecodedKey == nil && r.DecodedValue == nil {
+		mayHaveKeySchema := r.KeySchema != nil && r.KeySchema.ID != "" && r.DecodedKey == nil && r.DecodeError == ""
+		if needsRegistry(*r) || mayHaveKeySchema {
 			skipsSchemas.Store(true)
 		}
 	}

@@ -52,6 +52,7 @@ func TestSchemaRegistryUserFindsErasesAndCorrectsRecords(t *testing.T) {
 
 	erase, verify := taskCommands(t, "Erase a key"), taskCommands(t, "Check that a key is erased")
 	expect(profile, verify, false)
+	expect(profile, strings.Replace(verify, "c7", "misspelt", 1), false)
 	expect(noProfile, erase, false, "no key was erased")
 	expect(noProfile, verify, false)
 	expect(profile, erase, true, "produced 1 record(s)")
@@ -60,11 +61,16 @@ func TestSchemaRegistryUserFindsErasesAndCorrectsRecords(t *testing.T) {
 		return isErased
 	})
 
-	expect(profile, `echo '"c9"={"status":"NEW","at":1}' | klamm topic produce customers -K = --encode`, true)
+	expect(profile, `klamm topic consume customers -e -d --json --filter key=c8 | sed s/PAID/NEW/ |
+		klamm topic produce customers --input json --encode --key-schema none --reset-timestamps`, true)
+	w.Await("the replacement of the corrected record", func() bool {
+		output, _ := run(profile, "klamm topic consume customers -e -d --filter key=c8")
+		return !strings.Contains(output, "PAID")
+	})
 	expect(profile, `echo '{"seconds":30}' | klamm topic produce waits --proto-file `+proto, true)
 	expect(noProfile, "klamm topic consume waits -e --proto-file "+proto, true, `{"seconds":"90"} {"seconds":"30"}`)
 	records := application("read")
-	check.Contains(t, records, "c7 None", "c8 {'status': 'PAID'", "c9 {'status': 'NEW', 'at': 1}", "wait 90\nwait 30")
+	check.Contains(t, records, "c7 None", "c8 {'status': 'NEW'", "wait 90\nwait 30")
 	check.Equal(t, "the records of the erased key", strings.Count(records, "c7"), 1)
 	expect(profile, `echo 'c9={}' | klamm topic produce customers -K =`, true, "the subject customers-key", "the subject customers-value")
 }

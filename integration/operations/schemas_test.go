@@ -25,7 +25,8 @@ const (
 	numberKey = "\x00\x00\x00\x00\x65\x53\xf1\x00"
 )
 
-// startOrderRegistry serves the subjects of the topic orders, and a JSON Schema with the ID 3.
+// startOrderRegistry serves the subjects of the topic orders, a JSON Schema with the ID 3, and Avro's long
+// with the ID 4.
 func startOrderRegistry(t *testing.T) *httptest.Server {
 	const order = `{"type":"record","name":"Order","fields":[{"name":"status","type":{"type":"enum","name":"S","symbols":["NEW","PAID"]}}]}`
 	key, value := fmt.Sprintf(`{"id":1,"schema":%q}`, `"string"`), fmt.Sprintf(`{"id":2,"schema":%q}`, order)
@@ -33,6 +34,7 @@ func startOrderRegistry(t *testing.T) *httptest.Server {
 		"/schemas/ids/1":                         key,
 		"/schemas/ids/2":                         value,
 		"/schemas/ids/3":                         `{"schemaType":"JSON","schema":"{}"}`,
+		"/schemas/ids/4":                         fmt.Sprintf(`{"schema":%q}`, `"long"`),
 		"/subjects/orders-key/versions/latest":   key,
 		"/subjects/orders-value/versions/latest": value,
 	}
@@ -64,25 +66,27 @@ func TestSearchDecodesWhatItCanAndSaysWhatItCannot(t *testing.T) {
 	s := startNode(t)
 	registry := startOrderRegistry(t)
 	known := s.withRegistry(registry.URL)
-	s.expect(0, "topic create orders counts documents -p 1")
+	s.expect(0, "topic create orders counts documents hashes -p 1")
+	s.typing("\x00\x7f and the rest of a hash=a").expect(0, "topic produce hashes -K =")
 	s.typing(avroKey+"="+paidOrder).expect(0, "topic produce orders -K =")
 	s.typing(numberKey+"=seven").expect(0, "topic produce counts -K =")
 	s.typing("\x00\x00\x00\x00\x03"+`{"id":  1}`).expect(0, "topic produce documents")
 
 	for _, filter := range []string{"--filter PAID", "--filter key=c7", "--filter value~PA.D", "--where value.status==PAID"} {
 		s.expect(1, "topic consume orders -e "+filter, "the search is incomplete: 1 record(s)", "pass --schema-registry")
-		known.prints("topic consume orders -e "+filter, paidOrder+"\n")
+		known.printsOnly("topic consume orders -e "+filter, paidOrder+"\n")
 	}
 	known.printsOnly("topic consume orders -e --filter NEW", "")
 	s.printsOnly("topic consume orders -e --filter NEW --decode=false", "")
 	check.Equal(t, "the JSON of a match", known.expect(0, "topic consume orders -e --json --filter PAID"), s.expect(0, "topic consume orders -e --json"))
 	known.expect(0, `topic consume documents -e --filter :\x20\x201`, `{"id": 1}`)
-	s.expect(0, "topic consume orders -e", "has the ID of schema 2; to decode it, pass --schema-registry")
-	known.expect(0, "topic consume orders -e", "to decode it, pass --decode")
+	s.expect(0, "topic consume orders -e", "the ID of schema 2; to decode it, pass --schema-registry")
+	known.printsOnly("topic consume counts -e --filter key=seven", "")
 
 	registry.Close()
 	known.expect(1, "topic consume orders -e --filter PAID", "from the registry", "the search is incomplete")
 	for _, user := range []shell{s, known} {
+		user.printsOnly("topic consume hashes -e --filter key=a", "")
 		user.printsOnly("topic consume counts -e --filter eight", "")
 		user.printsOnly("topic consume counts -e --filter seven", "seven\n")
 		user.printsOnly(`topic consume counts -e --filter key=\x00\x00\x00\x00\x65\x53\xf1\x01`, "")
@@ -91,7 +95,8 @@ func TestSearchDecodesWhatItCanAndSaysWhatItCannot(t *testing.T) {
 
 func TestErasingKeepsTheBytesAndThePartitionOfEachKey(t *testing.T) {
 	s := startNode(t).withRegistry(startOrderRegistry(t).URL)
-	s.expect(0, "topic create orders -p 3")
+	s.expect(0, "topic create orders -p 3 --config cleanup.policy=compact")
+	s.expect(0, "topic create notes -p 3")
 	s.typing(`{"partition":0,"key":"\u0000\u0000\u0000\u0000\u0001\u0004c7","value":"a","headers":{"email":"a@example.com"}}
 {"partition":0,"key":"\u0000\u0000\u0000\u0000\u0001\u0004c7","value":"b"}
 {"partition":1,"key":"\u0004c7","value":"c","headers":{"__key_schema_id":"\u0000\u0000\u0000\u0000\u0001"}}
@@ -101,10 +106,24 @@ func TestErasingKeepsTheBytesAndThePartitionOfEachKey(t *testing.T) {
 	found := s.expect(0, "topic consume orders -e --filter key=c7 --json")
 	s.typing(found).printsOnly("topic produce orders --erase-keys", "produced 3 record(s) to orders\n")
 	s.prints(`topic consume orders -e --where value==null --format %p:%k{hex}:%h{%k}\n`, "0:0000000001046337:\n1:046337:__key_schema_id\n2:6337:\n")
+	s.typing(found).expect(1, "topic produce notes --erase-keys", "notes is not compacted", `the record is of the topic "orders"`)
 	s.expect(1, "topic produce orders --erase-keys", "no key was erased")
 	s.typing(`{"partition":0,"value":"a"}`).expect(1, "topic produce orders --erase-keys", `a "key" that is not null`)
 	s.expect(2, "topic produce orders --erase-keys --repartition", "excludes")
 	s.expect(2, "topic produce orders/1 --erase-keys", "name only the topic")
+}
+
+func TestKeyDoesNotMatchByItsEncodedBytes(t *testing.T) {
+	s := startNode(t)
+	s.expect(0, "topic create orders -p 1")
+	// Avro stores 25 as the character 2.
+	s.typing(`{"key":"2","value":"of 25","headers":{"__key_schema_id":"\u0000\u0000\u0000\u0000\u0004"}}`).expect(0, "topic produce orders --input json")
+	known := s.withRegistry(startOrderRegistry(t).URL)
+	known.printsOnly("topic consume orders -e --filter key=25", "of 25\n")
+	for _, filter := range []string{"key=2", "key~^2$"} {
+		known.printsOnly("topic consume orders -e --filter "+filter, "")
+		check.Equal(t, "the matches without a registry", s.expect(1, "topic consume orders -e --filter "+filter, "incomplete"), "")
+	}
 }
 
 func TestPlainTextForASubjectIsSentWithAWarning(t *testing.T) {
@@ -130,6 +149,9 @@ func TestProtobufNeedsOnlyItsFile(t *testing.T) {
 	s.prints("topic consume orders -e --format %k=%v{hex}", "k=0a0161")
 	s.printsOnly("topic consume orders -e -K = --where value.id==a --proto-file "+file, `k={"id":"a"}`+"\n")
 	s.typing(`{"name":"a"}`).expect(1, "topic produce orders --proto-file "+file, "does not fit the message type shop.Order")
+	s.typing(`{"id":"b"}`).expect(0, "topic produce orders --key {} --key-message Order --proto-file "+file)
+	s.typing(`b`).expect(0, "topic produce orders --key {} --key-message Order --value-schema none --proto-file "+file)
+	s.prints("topic consume orders -e -f 1 --format %K=%v{hex};", "0=0a0162;0=62;")
 	s.expect(2, "topic consume orders -e --value-message Order", "need --proto-file")
 	s.expect(2, "console --proto-file "+file, "TOPIC=TYPE")
 

@@ -35,6 +35,13 @@ func New(properties map[string]string) (*Decoder, error) {
 // HasRegistry reports whether the properties have named a registry.
 func (d *Decoder) HasRegistry() bool { return d.registry != nil }
 
+// LimitWaits makes Decode give up on the registry as soon as TopicSchemas does. It must precede all other calls.
+func (d *Decoder) LimitWaits() {
+	if d.registry != nil {
+		d.registry.http.Timeout = lookupTimeout
+	}
+}
+
 // Decode implements admin.Decoder.
 func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 	if text := role.RecordText(r.Topic); text != nil {
@@ -62,7 +69,7 @@ func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 		{"value", valueHeader, r.Value, local.value, &r.DecodedValue, &r.ValueSchema},
 	} {
 		f, isFramed := frameOf(part.data, part.header, r.Headers)
-		s, source := part.local, "the .proto file"
+		s := part.local
 		var err error
 		switch {
 		case s != nil && isFramed:
@@ -79,10 +86,12 @@ func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 			*part.described = s.describe(f)
 			continue
 		}
-		if part.local == nil {
-			source = "schema " + f.schema.String()
-		} else {
-			*part.described = s.describe(f)
+		source := "schema " + f.schema.String()
+		switch {
+		case part.local != nil:
+			*part.described, source = s.describe(f), "the .proto file"
+		case f.mayBeNumber():
+			*part.described = &admin.Schema{IsDoubtful: true}
 		}
 		*part.decoded = nil
 		r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with %s: %s", r.DecodeError, part.name, source, clip(err)), "; ")
@@ -96,16 +105,25 @@ func Identify(r *admin.Record) {
 }
 
 func identify(data []byte, header string, headers []admin.Header) *admin.Schema {
-	// Registries count their IDs from 1 or from 100,001. One hash in 256 begins with a zero byte.
-	const maxLikelyID = 1<<24 - 1
-	const longBytes = 8 // of Java's LongSerializer
 	f, isFramed := frameOf(data, header, headers)
-	isInHeader := f.header != nil
-	if !isFramed || (isInHeader && json.Valid(data)) { // JSON is readable as it is.
+	switch {
+	case !isFramed, bytes.HasPrefix(data, []byte("{")) && json.Valid(data): // A JSON object is readable as it is.
 		return nil
+	case f.schema.id > maxLikelyID:
+		return &admin.Schema{IsDoubtful: true}
 	}
-	mayBeNumber := header == keyHeader && len(data) == longBytes
-	return &admin.Schema{ID: f.schema.String(), IsDoubtful: !isInHeader && (mayBeNumber || f.schema.id > maxLikelyID)}
+	// A value of this size is rarely such a large number, but a key often is.
+	return &admin.Schema{ID: f.schema.String(), IsDoubtful: header == keyHeader && f.mayBeNumber()}
+}
+
+// maxLikelyID tells IDs from hashes, of which one in 256 begins with a zero byte. Registries count from 1 or
+// from 100,001.
+const maxLikelyID = 1<<24 - 1
+
+// mayBeNumber reports whether the frame has the size of a long or a double in Kafka's serializers.
+func (f frame) mayBeNumber() bool {
+	const numberBytes, prefixBytes = 8, 5
+	return f.header == nil && prefixBytes+len(f.payload) == numberBytes
 }
 
 func (d *Decoder) decode(s *schema, f frame) (json.RawMessage, error) {

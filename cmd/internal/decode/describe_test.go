@@ -35,7 +35,7 @@ func TestNumbersAndHashesOnlyLookLikeAnID(t *testing.T) {
 		"text":                             "none",
 		"\x00\x00\x00\x00\x00\x00\x00\x07": "none",
 		"\x00\x00\x00\x00\x65\x53\xf1\x00": "101, doubtful: true",
-		"\x00\x80\x00\x00\x00 of a hash":   "2147483648, doubtful: true",
+		"\x00\x80\x00\x00\x00 of a hash":   ", doubtful: true",
 		"\x00\x00\x00\x00\x03\x084711":     "3, doubtful: false",
 	} {
 		r, got := admin.Record{Key: []byte(key)}, "none"

@@ -64,6 +64,9 @@ func (d *Decoder) LoadProtoFiles(ctx context.Context, p ProtoFiles) error {
 
 func compileFile(ctx context.Context, path string, importPaths []string) (protobufSchema, error) {
 	text, err := os.ReadFile(path)
+	for i := 0; i < len(importPaths) && errors.Is(err, fs.ErrNotExist); i++ { // as protoc does
+		text, err = os.ReadFile(filepath.Join(importPaths[i], path))
+	}
 	if err != nil {
 		return protobufSchema{}, err
 	}
@@ -93,6 +96,8 @@ func localSchema(files []protobufSchema, name string) (*schema, error) {
 		}
 	}
 	switch {
+	case len(all) == 0:
+		return nil, errors.New("the .proto files define no message type")
 	case name == "" && (len(matches) != 1 || matches[0].file.Messages().Len() > 1):
 		return nil, fmt.Errorf("the .proto files have the message types %q; choose a type with --value-message", all)
 	case len(matches) == 0:

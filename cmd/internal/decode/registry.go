@@ -41,6 +41,7 @@ const (
 // registry compiles schemas on demand.
 type registry struct {
 	client *sr.Client
+	http   *http.Client // of client
 	now    func() time.Time
 
 	// compiling has a token while a schema is compiled, which takes much memory.
@@ -80,7 +81,8 @@ func newRegistry(properties map[string]string) (*registry, error) {
 		}
 		return secured, nil
 	}}
-	opts := []sr.ClientOpt{sr.URLs(urls...), sr.UserAgent("klamm"), sr.HTTPClient(&http.Client{Transport: limitedTransport{transport}, Timeout: registryTimeout})}
+	httpClient := &http.Client{Transport: limitedTransport{transport}, Timeout: registryTimeout}
+	opts := []sr.ClientOpt{sr.URLs(urls...), sr.UserAgent("klamm"), sr.HTTPClient(httpClient)}
 	if user, password, ok := strings.Cut(properties["basic.auth.user.info"], ":"); ok {
 		opts = append(opts, sr.BasicAuth(user, password))
 	} else if user != "" {
@@ -90,7 +92,7 @@ func newRegistry(properties map[string]string) (*registry, error) {
 		opts = append(opts, sr.BearerToken(token))
 	}
 	client, err := sr.NewClient(opts...)
-	return &registry{client: client, now: time.Now, compiling: make(chan struct{}, 1), schemas: make(map[schemaID]*schema)}, err
+	return &registry{client: client, http: httpClient, now: time.Now, compiling: make(chan struct{}, 1), schemas: make(map[schemaID]*schema)}, err
 }
 
 // limitedTransport fails a response that exceeds maxSchemaBytes, which the client would read whole.

@@ -50,6 +50,9 @@ func (d *Decoder) EncodeRecord(ctx context.Context, r *admin.Record, key, value 
 	if key {
 		keyChoice.Schema = TopicSubject
 	}
+	if local := d.localTypesOf(r.Topic).value; local != nil && valueMessage != "" {
+		return fmt.Errorf("the values of %s have the message type %s, so no other type can be chosen", r.Topic, local.name)
+	}
 	if value {
 		valueChoice = Choice{Schema: TopicSubject, Message: valueMessage}
 	}

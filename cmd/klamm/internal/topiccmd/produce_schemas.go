@@ -1,6 +1,7 @@
 package topiccmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -19,8 +20,8 @@ func (f *produceFlags) parseSchemas(cmd *cobra.Command) error {
 	anyGiven := func(names ...string) bool { return slices.ContainsFunc(names, cmd.Flags().Changed) }
 	f.encode = f.encode || anyGiven("schema-registry", "key-schema", "value-schema", "key-message", "value-message", "proto-file", "proto-path")
 	switch {
-	case anyGiven("proto-file") && anyGiven("schema-registry", "key-schema", "value-schema"):
-		return cli.Usagef("--proto-file writes no schema ID, so it excludes --schema-registry, --key-schema and --value-schema")
+	case anyGiven("proto-file") && (anyGiven("schema-registry", "key-schema") || cmp.Or(f.valueSchema.Schema, decode.NoSchema) != decode.NoSchema):
+		return cli.Usagef("--proto-file writes no schema ID, so it excludes --schema-registry, --key-schema, and any --value-schema but none")
 	case !f.format.eraseKeys:
 	case f.encode || (f.input != "json" && anyGiven("input")) || anyGiven("repartition", "partition", "key", "key-separator", "tombstones", "file", "delimiter"):
 		return cli.Usagef("--erase-keys takes the bytes and the partition of each key from the output of klamm topic consume --json, " +
@@ -41,7 +42,10 @@ func (f *produceFlags) loadEncoder(ctx context.Context, cmd *cobra.Command) (err
 			return cli.Usagef("encoding needs --schema-registry, or %s in the profile; for Protobuf, --proto-file also serves", decode.URLKey)
 		}
 	} else {
-		f.proto.KeyMessages, f.proto.ValueMessages = strings.Fields(f.keySchema.Message), strings.Fields(f.valueSchema.Message)
+		f.proto.KeyMessages = strings.Fields(f.keySchema.Message)
+		if f.valueSchema.Schema != decode.NoSchema {
+			f.proto.ValueMessages = []string{f.valueSchema.Message}
+		}
 	}
 	if err := f.proto.Load(ctx, decoder); err != nil {
 		return err
@@ -88,5 +92,15 @@ func (f *produceFlags) schemaWarnings(ctx context.Context, cmd *cobra.Command) f
 		warn("key", keyIsPlain, &keySchema)
 		warn("value", valueIsPlain, &valueSchema)
 		return warnings
+	}
+}
+
+// warnUnlessCompacted does not refuse the tombstones, because a consumer may delete its own copy by them.
+func warnUnlessCompacted(ctx context.Context, cmd *cobra.Command, c *admin.Client, topic string) {
+	configs, _ := c.Configs(ctx, admin.TopicResource(topic)) // The principal may lack the permission.
+	for _, e := range configs {
+		if e.Name == "cleanup.policy" && e.Value != nil && !strings.Contains(*e.Value, "compact") {
+			cli.Warnf(cmd, "%s is not compacted, so the values of the keys stay until retention deletes them", topic)
+		}
 	}
 }

@@ -28,8 +28,9 @@ type inputFormat struct {
 	headers    []admin.Header
 	tombstones bool
 	memory     produceMemory
-	// eraseKeys turns each record into a tombstone for its key.
+	// eraseKeys turns each record into a tombstone for its key. The records must not be of another topic.
 	eraseKeys bool
+	topic     string
 	// encode, if set, applies schemas to a record. Its input is then always text.
 	encode func(context.Context, *admin.Record) error
 	// check, if set, sees each record as it will be sent.
@@ -45,6 +46,9 @@ func (f inputFormat) read(ctx context.Context, in io.Reader, records chan<- admi
 		if f.eraseKeys {
 			if r.Key == nil || r.Partition < 0 {
 				return errors.New(`--erase-keys needs the "partition" of a record, and a "key" that is not null`)
+			}
+			if r.Topic != "" && r.Topic != f.topic {
+				return fmt.Errorf("the record is of the topic %.250q, so its key cannot be erased in %s", r.Topic, f.topic)
 			}
 			if r.Partition == erased.Partition && erased.Key != nil && bytes.Equal(r.Key, erased.Key) {
 				return nil

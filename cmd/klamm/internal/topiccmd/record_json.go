@@ -215,7 +215,9 @@ func setField(r *admin.Record, name string, field *jsontree.Value) (err error) {
 		if field.Source != "false" {
 			err = errors.New("only a part of the record was printed; consume it with a larger --max-record-size")
 		}
-	case "topic", "offset", "decodeerror", "tstype", "broker", "key_schema_id", "value_schema_id":
+	case "topic":
+		r.Topic = field.Text
+	case "offset", "decodeerror", "tstype", "broker", "key_schema_id", "value_schema_id":
 	default:
 		return fmt.Errorf(`a record has no field %.100q, but "key", "value", "headers", "timestamp" and "partition"; to send the JSON as a value, omit --input json`, field.Name)
 	}

@@ -6,8 +6,6 @@ import (
 	"io"
 	"strings"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -63,41 +61,10 @@ func (d *warningDecoder) Decode(ctx context.Context, r *admin.Record) error {
 	return err
 }
 
-// tolerantDecoder leaves records undecoded while the registry fails, because the user has not asked for it,
-// and the filters may not need it.
-type tolerantDecoder struct {
-	admin.Decoder
-	failure atomic.Pointer[registryFailure]
-}
-
-type registryFailure struct {
-	reason string
-	until  time.Time
-}
-
-// registryPause is how long a registry that has failed is not asked.
-const registryPause = 30 * time.Second
-
-func (d *tolerantDecoder) Decode(ctx context.Context, r *admin.Record) error {
-	if failure := d.failure.Load(); failure != nil && time.Now().Before(failure.until) {
-		decode.Identify(r)
-		if r.KeySchema != nil || r.ValueSchema != nil {
-			r.DecodeError = failure.reason
-		}
-		return nil
-	}
-	if err := d.Decoder.Decode(ctx, r); err != nil {
-		r.DecodeError = err.Error()
-		d.failure.Store(&registryFailure{r.DecodeError, time.Now().Add(registryPause)})
-		return ctx.Err()
-	}
-	return nil
-}
-
 // schemaHint says once how to decode the records that have a schema's ID.
 type schemaHint struct {
 	out     io.Writer
-	advice  string // empty if the user has chosen how to decode
+	advice  string // empty if no hint is due
 	isGiven bool
 }
 
@@ -111,7 +78,7 @@ func (h *schemaHint) before(print func([]admin.Record) error) func([]admin.Recor
 			}
 			decode.Identify(&r)
 			if part, s := encodedPart(&r); s != nil && !s.IsDoubtful {
-				h.give(fmt.Sprintf("the %s at %s has the ID of schema %s", part, positionOf(&r), s.ID))
+				h.give(fmt.Sprintf("the %s at %s seems to have the ID of schema %s", part, positionOf(&r), s.ID))
 			}
 		}
 		return print(records)
@@ -155,11 +122,13 @@ func (c *unreadableCheck) report(r *admin.Record) {
 		return
 	}
 	c.first = positionOf(r)
+	const otherwise = "; to search only the stored bytes, pass --decode=false"
 	switch _, s := encodedPart(r); {
 	case r.DecodeError != "" && c.hasOwnReasons:
-		fmt.Fprintf(c.out, "klamm: warning: the search skips %s: %s\n", c.first, termsafe.Line(r.DecodeError))
+		fmt.Fprintf(c.out, "klamm: warning: the search skips %s: %s%s\n", c.first, termsafe.Line(r.DecodeError), otherwise)
 	case r.DecodeError != "":
-	case s != nil:
+	case s != nil && s.ID != "" && c.hint.advice != "":
+		c.hint.advice += otherwise
 		c.hint.give(fmt.Sprintf("the search skips %s, whose key or value seems to have a schema", c.first))
 	default:
 		fmt.Fprintf(c.out, "klamm: warning: the search skips %s, whose key or value is not JSON\n", c.first)

@@ -34,7 +34,8 @@ type consumeFlags struct {
 	registry, maxSize   string
 	exitAtEnd, decode   bool
 	proto               cli.ProtoFlags
-	// decodeAdvice says how to decode a record with a schema's ID. It is empty if the user has chosen.
+	// decodeAdvice says how to decode a record with a schema's ID. It is empty if a registry is known, or the user
+	// wants no decoding.
 	decodeAdvice string
 }
 
@@ -235,12 +236,13 @@ func (f *consumeFlags) loadFilterDecoder(cmd *cobra.Command) {
 	case err != nil: // The properties may be meant for other clients, and most topics need no registry.
 		decoder, f.decodeAdvice = new(decode.Decoder), "correct the profile: "+err.Error()
 	case decoder.HasRegistry():
-		f.decodeAdvice = "pass --decode"
+		decoder.LimitWaits()
 	default:
 		f.decodeAdvice = registryAdvice
 	}
 	if len(f.selection.Filters) > 0 {
-		f.selection.Decoder, f.selection.DecodeOnlyToMatch = &tolerantDecoder{Decoder: decoder}, true
+		// The user has not asked for the registry, and the filters may not need it.
+		f.selection.Decoder, f.selection.DecodeOnlyToMatch = admin.TolerantDecoder(decoder), true
 	}
 }
 

@@ -61,7 +61,8 @@ therefore without a schema's ID.
 
 With both --input json and --encode, the fields "decodedKey" and "decodedValue" are encoded where
 the input has them. A Protobuf record keeps its message type. Without --encode, the command ignores
-these two fields.
+these two fields. To correct a record, edit its "decodedValue", and add --key-schema none and
+--reset-timestamps. The key then keeps its bytes and its partition.
 
 Lines end in LF, CRLF or CR. The command skips a byte order mark, and refuses UTF-16. It skips
 blank lines with --key-separator or --encode; otherwise they are empty values. It stops at
@@ -187,6 +188,8 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 	}
 	if f.format.eraseKeys {
 		f.format.check = nil // The keys and partitions are those of stored records.
+		f.format.topic = f.options.Topic
+		warnUnlessCompacted(ctx, cmd, c, f.options.Topic)
 	}
 	defer limitHeap(f.format.memory.heapBytes())()
 	count, err := f.format.produce(ctx, c, f.options, cmd.InOrStdin())
