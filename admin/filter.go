@@ -67,8 +67,8 @@ func ParseWhere(text string) (Filter, error) {
 	}
 	return Filter{condition: condition, evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
 		return condition.Evaluate(m,
-			fieldfilter.Part{Data: r.ReadableKey(), Encoded: r.keyIsEncoded(), TimeUnits: r.KeySchema.timeUnits()},
-			fieldfilter.Part{Data: r.ReadableValue(), Encoded: r.valueIsEncoded(), TimeUnits: r.ValueSchema.timeUnits()})
+			fieldfilter.Part{Data: r.ReadableKey(), Encoded: r.keyIsEncoded() || r.keyIsUnread(), TimeUnits: r.KeySchema.timeUnits()},
+			fieldfilter.Part{Data: r.ReadableValue(), Encoded: r.valueIsEncoded() || r.valueIsUnread(), TimeUnits: r.ValueSchema.timeUnits()})
 	}}, nil
 }
 
@@ -128,28 +128,32 @@ func isBinary(operand string) bool {
 	return strings.Contains(wanted, "\x00") || !utf8.ValidString(wanted)
 }
 
-// partFilter returns a filter for the key or the value. Its result is Unknown if the part is not decoded, unless
-// a regular expression finds a piece of a value. Encoded bytes can equal a text by chance: Avro's 25 is "2".
+// partFilter returns a filter for the key or the value. It does not trust the bytes of a part that is not decoded,
+// because they can equal a text by chance: Avro's 25 is the character 2.
 func partFilter(isKey, isRegexp bool, operand string, test partTest) Filter {
 	comparesBytes, findsPieces := isBinary(operand), isRegexp && !isKey
+	// A key with fields never equals such a text, although the user may mean that key.
+	needsPlainKey := isKey && !isRegexp && !comparesBytes && !strings.HasPrefix(operand, "{")
 	return Filter{findsPieces: findsPieces, evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
 		stored, decoded, isUnread := r.Value, r.DecodedValue, r.valueIsUnread()
 		if isKey {
 			stored, decoded, isUnread = r.Key, r.DecodedKey, r.keyIsUnread()
 		}
-		if isUnread && !comparesBytes {
-			if findsPieces && test(m, stored) {
-				return fieldfilter.True
-			}
+		isEncoded := isUnread || decoded != nil
+		trustsBytes := !isEncoded || comparesBytes || (isUnread && findsPieces) || isJSONText(stored)
+		switch {
+		case decoded != nil && (test(m, decoded) || testString(m, test, decoded)), trustsBytes && test(m, stored):
+			return fieldfilter.True
+		case isUnread && !comparesBytes, needsPlainKey && bytes.HasPrefix(decoded, []byte("{")):
 			return fieldfilter.Unknown
 		}
-		if decoded != nil && (test(m, decoded) || testString(m, test, decoded)) {
-			return fieldfilter.True
-		}
-		// Decoding removes the spaces from a JSON object whose schema is in a header.
-		isObject := decoded != nil && bytes.HasPrefix(stored, []byte("{")) && json.Valid(stored)
-		return fieldfilter.ResultOf((decoded == nil || comparesBytes || isObject) && test(m, stored))
+		return fieldfilter.False
 	}}
+}
+
+// isJSONText recognizes the data of a JSON Schema whose ID is in a header. A number would be too short to tell.
+func isJSONText(data []byte) bool {
+	return len(data) > 0 && (data[0] == '{' || data[0] == '"') && json.Valid(data)
 }
 
 var filterField = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(?:(key|value)([=~])|header:([^=~]*)([=~]?))`) })

@@ -214,7 +214,7 @@ func searchWarnings(s admin.Search, result *admin.SearchResult) (warnings []stri
 	}
 	if result.Unreadable > 0 {
 		warnings = append(warnings, "The search is incomplete: "+number(result.Unreadable)+
-			" of the records could not be decoded, are not JSON or took too long for a regular expression, and may match. "+
+			" of the records could not be decoded, are not JSON, have a key whose fields need a condition, or took too long for a regular expression, and may match. "+
 			"A search without filters shows them.")
 	}
 	if len(s.Filters) > 0 && slices.ContainsFunc(result.Records, func(r admin.Record) bool { return r.Truncated }) {

@@ -43,7 +43,7 @@ func TestSchemaRegistryUserFindsErasesAndCorrectsRecords(t *testing.T) {
 		check.ContainsWords(t, output, texts...)
 	}
 	const noProfile = ""
-	expect(profile, "klamm topic create customers -p 6 --config cleanup.policy=compact --config max.compaction.lag.ms=1s && klamm topic create waits -p 1", true)
+	expect(profile, "klamm topic create customers -p 6 --config cleanup.policy=compact --config max.compaction.lag.ms=1s && klamm topic create waits blank -p 1", true)
 	application("write")
 
 	const search = `klamm topic consume customers -e --filter PAID --where 'value.at == 2026-01-31' --filter key=c8 --format 'found %K bytes'`
@@ -53,6 +53,8 @@ func TestSchemaRegistryUserFindsErasesAndCorrectsRecords(t *testing.T) {
 	erase, verify := taskCommands(t, "Erase a key"), taskCommands(t, "Check that a key is erased")
 	expect(profile, verify, false)
 	expect(profile, strings.Replace(verify, "c7", "misspelt", 1), false)
+	expect(profile, `echo empty= | klamm topic produce blank -K =`, true)
+	expect(profile, strings.NewReplacer("c7", "empty", "customers", "blank").Replace(verify), false, `"value":""`)
 	expect(noProfile, erase, false, "no key was erased")
 	expect(noProfile, verify, false)
 	expect(profile, erase, true, "produced 1 record(s)")

@@ -66,7 +66,7 @@ func TestSearchDecodesWhatItCanAndSaysWhatItCannot(t *testing.T) {
 	s := startNode(t)
 	registry := startOrderRegistry(t)
 	known := s.withRegistry(registry.URL)
-	s.expect(0, "topic create orders counts documents hashes -p 1")
+	s.expect(0, "topic create orders counts documents hashes fields -p 1")
 	s.typing("\x00\x7f and the rest of a hash=a").expect(0, "topic produce hashes -K =")
 	s.typing(avroKey+"="+paidOrder).expect(0, "topic produce orders -K =")
 	s.typing(numberKey+"=seven").expect(0, "topic produce counts -K =")
@@ -81,7 +81,10 @@ func TestSearchDecodesWhatItCanAndSaysWhatItCannot(t *testing.T) {
 	check.Equal(t, "the JSON of a match", known.expect(0, "topic consume orders -e --json --filter PAID"), s.expect(0, "topic consume orders -e --json"))
 	known.expect(0, `topic consume documents -e --filter :\x20\x201`, `{"id": 1}`)
 	s.expect(0, "topic consume orders -e", "the ID of schema 2; to decode it, pass --schema-registry")
-	known.printsOnly("topic consume counts -e --filter key=seven", "")
+	known.expect(1, "topic consume counts -e --filter key=seven", "schema 101: the registry does not have it", "--decode=false")
+	s.typing(paidOrder+"=a").expect(0, "topic produce fields -K =")
+	known.expect(1, "topic consume fields -e --filter key=PAID", "whose key has fields")
+	known.printsOnly(`topic consume fields -e --filter key={"status":"PAID"}`, "a\n")
 
 	registry.Close()
 	known.expect(1, "topic consume orders -e --filter PAID", "from the registry", "the search is incomplete")
@@ -120,9 +123,9 @@ func TestKeyDoesNotMatchByItsEncodedBytes(t *testing.T) {
 	s.typing(`{"key":"2","value":"of 25","headers":{"__key_schema_id":"\u0000\u0000\u0000\u0000\u0004"}}`).expect(0, "topic produce orders --input json")
 	known := s.withRegistry(startOrderRegistry(t).URL)
 	known.printsOnly("topic consume orders -e --filter key=25", "of 25\n")
-	for _, filter := range []string{"key=2", "key~^2$"} {
-		known.printsOnly("topic consume orders -e --filter "+filter, "")
-		check.Equal(t, "the matches without a registry", s.expect(1, "topic consume orders -e --filter "+filter, "incomplete"), "")
+	for _, filter := range []string{"--filter key=2", "--filter key~^2$", "--where key==2"} {
+		known.printsOnly("topic consume orders -e "+filter, "")
+		check.Equal(t, "the matches without a registry", s.expect(1, "topic consume orders -e "+filter, "incomplete"), "")
 	}
 }
 

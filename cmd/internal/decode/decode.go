@@ -90,7 +90,7 @@ func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 		switch {
 		case part.local != nil:
 			*part.described, source = s.describe(f), "the .proto file"
-		case f.mayBeNumber():
+		case f.mayBeNumber() && part.header == valueHeader: // A key stays in doubt, because an erasure must not miss it.
 			*part.described = &admin.Schema{IsDoubtful: true}
 		}
 		*part.decoded = nil

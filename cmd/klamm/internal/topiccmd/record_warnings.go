@@ -1,6 +1,7 @@
 package topiccmd
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -111,6 +112,7 @@ type unreadableCheck struct {
 	hint *schemaHint
 	// hasOwnReasons is set unless a warningDecoder reports why a record was not decoded.
 	hasOwnReasons bool
+	comparesKeys  bool // a filter is key=TEXT
 	count         int
 	first         string // the position of the first such record
 }
@@ -122,7 +124,11 @@ func (c *unreadableCheck) report(r *admin.Record) {
 		return
 	}
 	c.first = positionOf(r)
-	const otherwise = "; to search only the stored bytes, pass --decode=false"
+	const numberBytes = 8
+	otherwise := ""
+	if len(r.Key) == numberBytes || len(r.Value) == numberBytes {
+		otherwise = "; if the topic has binary numbers and no schemas, pass --decode=false"
+	}
 	switch _, s := encodedPart(r); {
 	case r.DecodeError != "" && c.hasOwnReasons:
 		fmt.Fprintf(c.out, "klamm: warning: the search skips %s: %s%s\n", c.first, termsafe.Line(r.DecodeError), otherwise)
@@ -130,6 +136,8 @@ func (c *unreadableCheck) report(r *admin.Record) {
 	case s != nil && s.ID != "" && c.hint.advice != "":
 		c.hint.advice += otherwise
 		c.hint.give(fmt.Sprintf("the search skips %s, whose key or value seems to have a schema", c.first))
+	case bytes.HasPrefix(r.DecodedKey, []byte("{")) && c.comparesKeys:
+		fmt.Fprintf(c.out, "klamm: warning: the search skips %s, whose key has fields; compare a field, as in --where 'key.id == 7'\n", c.first)
 	default:
 		fmt.Fprintf(c.out, "klamm: warning: the search skips %s, whose key or value is not JSON\n", c.first)
 	}

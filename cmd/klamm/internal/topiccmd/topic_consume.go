@@ -105,6 +105,7 @@ registry. With --decode=false, they see only the stored bytes.
 				hint := &schemaHint{out: cmd.ErrOrStderr(), advice: f.decodeAdvice}
 				check := truncationCheck{out: cmd.ErrOrStderr(), print: hint.before(print)}
 				unreadable := unreadableCheck{out: cmd.ErrOrStderr(), hint: hint, hasOwnReasons: f.selection.DecodeOnlyToMatch}
+				unreadable.comparesKeys = slices.ContainsFunc(f.filters, func(text string) bool { return strings.HasPrefix(text, "key=") })
 				f.selection.OnUnreadable = unreadable.report
 				defer display.Show(c.ReadProgress)()
 				err := f.consume(ctx, c, check.handle)

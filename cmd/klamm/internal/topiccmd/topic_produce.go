@@ -61,8 +61,9 @@ therefore without a schema's ID.
 
 With both --input json and --encode, the fields "decodedKey" and "decodedValue" are encoded where
 the input has them. A Protobuf record keeps its message type. Without --encode, the command ignores
-these two fields. To correct a record, edit its "decodedValue", and add --key-schema none and
---reset-timestamps. The key then keeps its bytes and its partition.
+these two fields. To correct a record, consume it with --decode --json, edit its "decodedValue",
+and add --key-schema none and --reset-timestamps here. The key then keeps its bytes and its
+partition, so ignore a warning about its hash.
 
 Lines end in LF, CRLF or CR. The command skips a byte order mark, and refuses UTF-16. It skips
 blank lines with --key-separator or --encode; otherwise they are empty values. It stops at
