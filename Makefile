@@ -140,7 +140,7 @@ stress: ## 30 minutes of saturation, pauses and packet loss without a false alar
 bench: ## benchmarks of the hot paths
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-compare: PAGE = docs/internals/performance.md
+compare: PAGE = docs/internals/performance.md,integration/compare/results.md
 compare: build ## klamm against Apache Kafka, the last release and the floor, into PAGE; about two hours. ONLY=regexp selects cases, ARGS adds flags
 	$(GO) build -o bin/compare ./integration/compare
 	bin/compare suite -json bin/compare.json -page '$(PAGE)' -only '$(value ONLY)' $(ARGS)

@@ -40,7 +40,7 @@ func controllerCase(partitions int) suiteCase {
 		name: fmt.Sprintf("One controller, %s partitions", thousands(partitions)), setup: node, run: l.run, stopsServer: true,
 		measures: []measure{
 			{metric: creationCPU, label: "CPU to create them, s"},
-			{metric: creationGrowth, label: "the same, to the CPU for the first tenth", withoutRatio: true},
+			{metric: creationGrowth, label: "CPU to create all, divided by the CPU for the first tenth", withoutRatio: true},
 			{metric: shutdownTime, label: "a broker's controlled shutdown, s"},
 			{metric: firstDecision, label: "restart until the first decision, s"},
 			{metric: partitionRSS, label: "RSS for each partition, bytes"},

@@ -26,7 +26,7 @@ var (
 )
 
 // sickGroup has a broker that is half alive, and that does not run the active controller.
-// The README gives one of its figures as a result at default settings, so this group adds none. The suite
+// The manual gives its figures as results at default settings, so this group adds no setting. The suite
 // itself gives both servers their listeners and log.segment.delete.delay.ms=100.
 func (s *suite) sickGroup(d *driver) caseGroup {
 	on := &setup{nodes: 3, ownDisks: true, gated: true, warmup: s.warmup / 4}

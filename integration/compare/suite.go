@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -31,7 +32,8 @@ type suite struct {
 	warmup, duration     time.Duration
 	partitions           int
 	kafka                bool
-	release, page, json  string
+	release, json        string
+	pages                pageList
 
 	dir        string
 	report     *report
@@ -51,12 +53,15 @@ func runSuite(args []string) error {
 	fs.IntVar(&s.partitions, "partitions", 1_000_000, "partitions of the group controller")
 	fs.BoolVar(&s.kafka, "kafka", true, "run Apache Kafka")
 	fs.StringVar(&s.release, "release", "43c65d61", "also run klamm at this `commit`; empty for none")
-	fs.StringVar(&s.page, "page", "", "replace the table of each group that runs in full in this Markdown `file`, and the chart beside it")
+	pages := fs.String("page", "", "replace the table of each group that runs in full in these Markdown `files`, which commas separate, and the chart beside the first")
 	fs.StringVar(&s.json, "json", "", "write every figure to this file")
 	fs.BoolVar(&s.servers.metrics, "metrics", false, "give klamm a metrics listener, without which it does not measure requests")
 	pattern := fs.String("only", "", "run only the cases whose name or group matches this `regexp`")
 	if err := parse(fs, args); err != nil {
 		return err
+	}
+	if *pages != "" {
+		s.pages = strings.Split(*pages, ",")
 	}
 	only, err := regexp.Compile(*pattern)
 	if err != nil {
@@ -68,7 +73,7 @@ func runSuite(args []string) error {
 	if s.partitions < 10*partitionsPerRequest {
 		return fmt.Errorf("-partitions must be at least %d", 10*partitionsPerRequest)
 	}
-	if s.page != "" && (!s.kafka || s.warmup == 0) {
+	if s.pages != nil && (!s.kafka || s.warmup == 0) {
 		return errors.New("-page needs a warm Kafka; omit it, or run make compare with PAGE=")
 	}
 	for _, tool := range []string{"java", "kcat", "openssl", kafkaLauncher, klammLauncher} {
@@ -86,8 +91,8 @@ func runSuite(args []string) error {
 	if len(groups) == 0 {
 		return errors.Join(fmt.Errorf("no case matches %q", only), os.Remove(s.dir))
 	}
-	if s.page != "" {
-		if err := checkPage(s.page, groups); err != nil {
+	if s.pages != nil {
+		if err := s.pages.check(groups); err != nil {
 			return errors.Join(fmt.Errorf("-page: %w", err), os.Remove(s.dir))
 		}
 	}
@@ -189,14 +194,15 @@ func (s *suite) runGroup(g caseGroup) error {
 	}
 	table := s.report.table(g.cases, "kafka", "Kafka")
 	fmt.Printf("\n%s\n%s\n", table, s.report.table(g.cases, s.release, s.release))
-	if s.page != "" && g.partial {
-		fmt.Fprintf(os.Stderr, "compare suite: %s keeps its table of %s, because only some of its cases ran\n", s.page, g.name)
-	} else if s.page != "" {
-		if err := publish(s.page, g.name, table+"\n"+conditions(rounds)); err != nil {
+	if s.pages != nil && g.partial {
+		fmt.Fprintf(os.Stderr, "compare suite: the table of %s stays as it is, because only some of its cases ran\n", g.name)
+	} else if s.pages != nil {
+		page, err := s.pages.publish(g.name, table+"\n"+conditions(rounds))
+		if err != nil {
 			return err
 		}
 		if g.curve {
-			if err := os.WriteFile(filepath.Join(filepath.Dir(s.page), curveFile), s.report.curve(g.cases), 0o644); err != nil {
+			if err := os.WriteFile(filepath.Join(filepath.Dir(page), curveFile), s.report.curve(g.cases), 0o644); err != nil {
 				return err
 			}
 		}

@@ -17,7 +17,7 @@ type bar struct {
 
 const klammColor, kafkaColor = "#2b6cb0", "#c05621"
 
-// bars returns the first measure of each load in the page's generated tables, and every other one in
+// bars returns the first measure of each load in the page's generated tables, and every measure of any table in
 // which Kafka is better. The page is the source, because its tables can come from different runs.
 func bars(page string) (rows []bar) {
 	generated, load := false, ""
@@ -26,13 +26,13 @@ func bars(page string) (rows []bar) {
 			generated = strings.HasPrefix(marker, "begin")
 		}
 		cells := strings.Split(strings.TrimPrefix(line, "| "), " | ")
-		if !generated || len(cells) < 5 {
+		if len(cells) < 5 {
 			continue
 		}
 		load = cmp.Or(cells[0], load)
 		digits := strings.ReplaceAll(strings.Trim(cells[4], "*× |\n"), ",", "")
 		factor, err := strconv.ParseFloat(digits, 64) // a heading has no ratio
-		if err == nil && (cells[0] != "" || factor < 1) {
+		if err == nil && ((generated && cells[0] != "") || factor < 1) {
 			rows = append(rows, bar{load + ": " + cells[1], factor})
 		}
 	}

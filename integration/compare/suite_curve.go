@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// curveFile is beside the page.
+// curveFile is beside the page that has its table.
 const curveFile = "performance-rates.svg"
 
 // curve draws the end-to-end p99 of each target against the offered rate, on logarithmic scales.

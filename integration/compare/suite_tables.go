@@ -73,14 +73,23 @@ func (r *report) cell(c suiteCase, target string, m measure) string {
 	return fmt.Sprintf("%s (%s–%s)", text, least, most)
 }
 
-// advantage prints the factor by which klamm is better, in bold if it is worse.
-func (m measure) advantage(ours, theirs float64) string {
+// advantage prints the factor by which klamm is better than another target. A measure in which klamm is worse always
+// has its factor, in bold, so that neither the table nor the chart can hide it.
+func (r *report) advantage(c suiteCase, m measure, other string, ours, theirs float64) string {
 	factor := theirs / ours
 	if m.higher {
 		factor = ours / theirs
 	}
-	if rounded(factor) < 1 {
+	weKeepUp, theyKeepUp := r.keepsUp(c, "klamm"), r.keepsUp(c, other)
+	switch {
+	case m.latency && !theyKeepUp:
+		return "–"
+	case m.latency && !weKeepUp:
+		return "**0×**"
+	case rounded(factor) < 1:
 		return "**" + twoDigits(factor) + "×**"
+	case m.withoutRatio || !weKeepUp || !theyKeepUp || ours == 0 || theirs == 0:
+		return "–"
 	}
 	return twoDigits(factor) + "×"
 }
@@ -102,11 +111,7 @@ func (r *report) table(cases []suiteCase, other, title string) string {
 			if !haveOurs || !haveTheirs {
 				continue
 			}
-			advantage := "–"
-			if !m.withoutRatio && r.keepsUp(c, "klamm") && r.keepsUp(c, other) {
-				advantage = m.advantage(ours, theirs)
-			}
-			cells := []string{load, m.label, r.cell(c, "klamm", m), r.cell(c, other, m), advantage}
+			cells := []string{load, m.label, r.cell(c, "klamm", m), r.cell(c, other, m), r.advantage(c, m, other, ours, theirs)}
 			if _, ok := r.median(c.name, "floor", m.metric); ok {
 				cells = append(cells, r.cell(c, "floor", m))
 			}
@@ -147,33 +152,60 @@ func splitPage(text, group string) (before, after string, err error) {
 	return before + begin, end + after, nil
 }
 
-// checkPage returns an error unless the page has a block for each group that runs in full.
-func checkPage(page string, groups []caseGroup) error {
-	text, err := os.ReadFile(page)
-	if err != nil {
-		return err
+// pageList names the Markdown files that have the tables. The chart of all tables is beside the first file.
+type pageList []string
+
+// find returns the page that has a group's block, with the text before and after the block.
+func (pages pageList) find(group string) (page, before, after string, err error) {
+	for _, page := range pages {
+		text, readErr := os.ReadFile(page)
+		if readErr != nil {
+			return "", "", "", readErr
+		}
+		if before, after, err = splitPage(string(text), group); err == nil {
+			return page, before, after, nil
+		}
 	}
+	return "", "", "", fmt.Errorf("%s: %w", strings.Join(pages, ", "), err)
+}
+
+// check returns an error unless the pages have a block for each group that runs in full.
+func (pages pageList) check(groups []caseGroup) error {
 	for _, g := range groups {
-		if _, _, err := splitPage(string(text), g.name); err != nil && !g.partial {
-			return fmt.Errorf("%s: %w", page, err)
+		if _, _, _, err := pages.find(g.name); err != nil && !g.partial {
+			return err
 		}
 	}
 	return nil
 }
 
-// publish replaces one group's block of a page, and redraws the chart of the whole page.
-func publish(page, group, block string) error {
-	old, err := os.ReadFile(page)
+// text joins the pages.
+func (pages pageList) text() (string, error) {
+	var all strings.Builder
+	for _, page := range pages {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			return "", err
+		}
+		all.Write(text)
+	}
+	return all.String(), nil
+}
+
+func (pages pageList) chartFile() string { return strings.TrimSuffix(pages[0], ".md") + ".svg" }
+
+// publish replaces one group's block, redraws the chart, and returns the page that it has changed.
+func (pages pageList) publish(group, block string) (page string, _ error) {
+	page, before, after, err := pages.find(group)
 	if err != nil {
-		return err
+		return "", err
 	}
-	before, after, err := splitPage(string(old), group)
+	if err := os.WriteFile(page, []byte(before+"\n"+block+"\n\n"+after), 0o644); err != nil {
+		return "", err
+	}
+	text, err := pages.text()
 	if err != nil {
-		return fmt.Errorf("%s: %w", page, err)
+		return "", err
 	}
-	text := before + "\n" + block + "\n\n" + after
-	if err := os.WriteFile(page, []byte(text), 0o644); err != nil {
-		return err
-	}
-	return os.WriteFile(strings.TrimSuffix(page, ".md")+".svg", chart(text), 0o644)
+	return page, os.WriteFile(pages.chartFile(), chart(text), 0o644)
 }

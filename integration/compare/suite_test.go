@@ -14,15 +14,9 @@ import (
 	"time"
 )
 
-func TestThePageHasABlockForEachGroup(t *testing.T) {
-	if err := checkPage("../../docs/internals/performance.md", new(suite).groups()); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestAPageThatCannotTakeTheResultsIsRefused(t *testing.T) {
 	for page, want := range map[string]string{"missing.md": "no such file", "README.md": "the page lacks the lines"} {
-		if err := checkPage(page, new(suite).groups()); err == nil || !strings.Contains(err.Error(), want) {
+		if err := (pageList{page}).check(new(suite).groups()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", page, err, want)
 		}
 	}
@@ -94,10 +88,10 @@ conditions
 	if err := os.WriteFile(page, []byte(before+"stale\n"+after), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := publish(page, "a", r.table(cases, "kafka", "Kafka")+"\nconditions"); err != nil {
+	if _, err := (pageList{page}).publish("a", r.table(cases, "kafka", "Kafka")+"\nconditions"); err != nil {
 		t.Fatal(err)
 	}
-	if publish(page, "unknown", "text") == nil {
+	if _, err := (pageList{page}).publish("unknown", "text"); err == nil {
 		t.Error("published a group that has no block")
 	}
 	if text, _ := os.ReadFile(page); string(text) != before+want+after {

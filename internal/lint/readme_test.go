@@ -13,11 +13,14 @@ const (
 	figuresEnd      = "<!-- End of the copy -->\n"
 )
 
+// minRounds keeps a single unusual round from deciding a headline figure.
+const minRounds = 5
+
 // headlineFigures are the README's rows. The load and the measure name a row of performancePage.
 var headlineFigures = []struct{ label, load, measure, unit string }{
 	{"Highest rate", "Java, saturation", "records/s", "records/s"},
+	{"End-to-end p50 at 200 records/s", "Java, 200 records/s", "end-to-end p50, ms", "ms"},
 	{"End-to-end p99 at 200 records/s", "Java, 200 records/s", "end-to-end p99, ms", "ms"},
-	{"Longest delay while one broker's disk is too slow", "One slow disk for five minutes", "longest delay, ms", "ms"},
 }
 
 // medians returns the figures of klamm and Kafka in a row of the page's tables, without their ranges.
@@ -25,6 +28,7 @@ func medians(t *testing.T, page, load, measure string) (klamm, kafka string) {
 	t.Helper()
 	var currentLoad string
 	for line := range strings.Lines(page) {
+		_, page, _ = strings.Cut(page, "\n")
 		cells := strings.Split(strings.TrimPrefix(line, "| "), " | ")
 		if len(cells) < 5 {
 			continue
@@ -40,6 +44,12 @@ func medians(t *testing.T, page, load, measure string) (klamm, kafka string) {
 		if strings.Trim(klamm+kafka, "0123456789,.") != "" {
 			t.Fatalf("this row has no figures to compare: %s", line)
 		}
+		// The number of rounds follows the table.
+		_, conditions, _ := strings.Cut(page, "\n\n")
+		var rounds int
+		if _, err := fmt.Sscanf(conditions, "Medians and ranges of %d rounds", &rounds); err != nil || rounds < minRounds {
+			t.Errorf("a figure of the README needs %d rounds: %s", minRounds, line)
+		}
 		return klamm, kafka
 	}
 	t.Fatalf("%s has no row for %q and %q", performancePage, load, measure)
@@ -49,7 +59,7 @@ func medians(t *testing.T, page, load, measure string) (klamm, kafka string) {
 func TestReadmeHasTheMeasuredFigures(t *testing.T) {
 	enterModuleRoot(t)
 	page, readme := readText(t, performancePage), readText(t, "README.md")
-	table := "\n| Three nodes and Java clients at their defaults, on two cores | klamm | Kafka 4.4 |\n|---|---|---|\n"
+	table := "\n| Java clients at their defaults, and three nodes | klamm | Kafka 4.4 |\n|---|---|---|\n"
 	for _, f := range headlineFigures {
 		klamm, kafka := medians(t, page, f.load, f.measure)
 		table += fmt.Sprintf("| %s | %s %s | %s %[3]s |\n", f.label, klamm, f.unit, kafka)
