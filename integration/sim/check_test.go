@@ -30,7 +30,7 @@ type brokerLife struct {
 }
 
 // checks is what has been seen, and what is wrong with it. Invariants have the
-// numbers of docs/internals/architecture.md.
+// numbers of invariants.md.
 type checks struct {
 	w *world
 	// everyStep is set for scripts, in which a wrong state may last for only a few steps.

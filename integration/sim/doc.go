@@ -54,7 +54,7 @@
 //
 // # What is checked
 //
-// The checks cover invariants 1 to 12 of docs/internals/architecture.md. Also, applied
+// The checks cover invariants 1 to 12 of invariants.md. Also, applied
 // metadata must be on a majority of the voters, a broker must leave every ISR and ELR after an unclean shutdown
 // (KIP-966), and a leader must append only in its own epoch.
 //

@@ -83,7 +83,7 @@ func TestOffsetsAndErrorsAreKafkas(t *testing.T) {
 	w.wantOffsets("an idle segment has rolled", differs("50@1 89@1 100@1 99@1 100@1", "50@1 -1@-1 100@1 99@1 -1@-1"))
 }
 
-// differs marks a difference that docs/reference/compatibility.md lists.
+// differs marks a difference that integration/oracle/differences.md lists.
 func differs[T comparable](klamm, kafka T) T {
 	if onKafka() {
 		return kafka

@@ -38,7 +38,10 @@ func pagesIn(t *testing.T, folder string) []string {
 
 func allPages(t *testing.T) []string {
 	return append(pagesIn(t, "*"), manualIndex, "README.md", "CONTRIBUTING.md", "SECURITY.md",
-		"integration/compare/README.md", "integration/oracle/README.md", "integration/oracle/differences.md", "integration/upstream/README.md")
+		"admin/console/README.md", "broker/internal/backup/README.md", "broker/internal/mirror/README.md", "broker/internal/tier/README.md",
+		"deploy/helm/README.md", "internal/base/resources/README.md", "storage/README.md", "storage/deletions.md", "integration/sim/invariants.md",
+		"integration/compare/README.md", "integration/compare/results.md",
+		"integration/oracle/README.md", "integration/oracle/differences.md", "integration/upstream/README.md")
 }
 
 var (
@@ -168,7 +171,7 @@ func TestManualStaysShort(t *testing.T) {
 	enterModuleRoot(t)
 	for limit, pages := range map[int][]string{
 		25_000: slices.Concat(pagesIn(t, "start"), pagesIn(t, "develop"), pagesIn(t, "operate")),
-		81_500: append(pagesIn(t, "*"), manualIndex, "README.md"),
+		72_000: append(pagesIn(t, "*"), manualIndex, "README.md"),
 	} {
 		words := 0
 		for _, page := range pages {

@@ -35,7 +35,7 @@ func TestEveryLimitSaysWhomItRefuses(t *testing.T) {
 	enterModuleRoot(t)
 	const table = "internal/lint/testdata/limits.txt"
 	classes, tests := readTable(t, table), testSources(t)
-	for line := range strings.Lines(readText(t, "docs/reference/limits.md")) {
+	for line := range strings.Lines(readText(t, "docs/reference/limits.md") + readText(t, "internal/base/resources/README.md")) {
 		name, _, _ := strings.Cut(strings.TrimPrefix(line, "| "), " | ")
 		if !strings.HasPrefix(line, "| ") || name == "What" {
 			continue

@@ -30,7 +30,7 @@
 // locks or changes, with one more for its dead letters, and one per initialization. Service.mu is
 // taken before partition.mu. Neither is held during I/O.
 //
-// docs/reference/compatibility.md lists the differences from Kafka.
+// integration/oracle/differences.md lists the differences from Kafka.
 //
 // Start reading at Session.Fetch, then partition.run.
 package share

@@ -40,5 +40,5 @@
 // cache.mu is taken before a queue's lock, and all other mutexes are leaves. No mutex is held
 // during a request to the bucket or a call to a replica.
 //
-// docs/reference/compatibility.md lists the differences from Kafka. Start reading at Service.maintain.
+// integration/oracle/differences.md lists the differences from Kafka. Start reading at Service.maintain.
 package tier

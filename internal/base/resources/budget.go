@@ -1,8 +1,8 @@
 // Package resources reads the limits of the process and divides them among the
 // parts of a node, so that no client can use up what another part needs.
 //
-// Detect reads the limits, and Limits.Budget divides them. docs/reference/limits.md lists
-// the shares and what a client sees when one is used up.
+// Detect reads the limits, and Limits.Budget divides them. README.md lists the shares, and
+// docs/reference/limits.md says what a client sees when one is used up.
 //
 // A limit that the whole node shares belongs here, so that it follows the machine. A limit for one
 // request, partition or disk is a constant beside its use. The public packages batch, coordinator and

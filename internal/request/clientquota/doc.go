@@ -17,5 +17,5 @@
 //
 // Kafka averages over a sliding window, which lets a client send ten seconds'
 // worth at once and then makes its rate oscillate. A token bucket keeps the rate even.
-// docs/reference/compatibility.md lists the other differences. Start reading at enforce.go.
+// integration/oracle/differences.md lists the other differences. Start reading at enforce.go.
 package clientquota

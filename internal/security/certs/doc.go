@@ -14,5 +14,5 @@
 // crypto/x509 to those rules, and the tests compare the results with results that were recorded
 // from Kafka's classes. An entry that cannot be used is skipped, and Findings reports it.
 //
-// docs/reference/compatibility.md lists the differences from Kafka. Start reading at server.go.
+// integration/oracle/differences.md lists the differences from Kafka. Start reading at server.go.
 package certs
