@@ -82,6 +82,7 @@ func TestRunbookRecoversFromAPowerLoss(t *testing.T) {
 		entry.next("restored 1 topic")
 		entry.next() // saves the lost records
 		entry.next() // and the newer ones
+		entry.next() // writes them back
 		entry.next("orders-before")
 		entry.next()
 		entry.next("billing")
