@@ -109,10 +109,10 @@ func identify(data []byte, header string, headers []admin.Header) *admin.Schema 
 	switch {
 	case !isFramed, bytes.HasPrefix(data, []byte("{")) && json.Valid(data): // A JSON object is readable as it is.
 		return nil
-	case f.schema.id > maxLikelyID:
+	case f.header == nil && f.schema.id > maxLikelyID:
 		return &admin.Schema{IsDoubtful: true}
 	}
-	// A value of this size is rarely such a large number, but a key often is.
+	// Keys are often large numbers. Values rarely are, so a search must not pass over a value of that size.
 	return &admin.Schema{ID: f.schema.String(), IsDoubtful: header == keyHeader && f.mayBeNumber()}
 }
 
