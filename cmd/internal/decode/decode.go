@@ -56,6 +56,10 @@ func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 		}
 		return nil
 	}
+	// Every search comes here, and most records have no schema.
+	if d.local == nil && !mayBeFramed(r.Key, r.Headers) && !mayBeFramed(r.Value, r.Headers) {
+		return nil
+	}
 	Identify(r) // If the registry fails, the caller still learns which parts have a schema.
 	local := d.localTypesOf(r.Topic)
 	for _, part := range []struct {
@@ -166,10 +170,15 @@ type frame struct {
 	header []byte
 }
 
+// mayBeFramed is a quick test that all data with a schema ID passes.
+func mayBeFramed(data []byte, headers []admin.Header) bool {
+	return data != nil && (len(headers) > 0 || (len(data) > 0 && data[0] == 0))
+}
+
 // frameOf reports false for data without a schema ID. No schema has the ID 0, with which a small
 // integer in eight bytes begins.
 func frameOf(data []byte, header string, headers []admin.Header) (f frame, ok bool) {
-	if data == nil {
+	if !mayBeFramed(data, headers) {
 		return f, false
 	}
 	var wire sr.ConfluentHeader
