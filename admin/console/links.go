@@ -51,9 +51,9 @@ func (v *viewer) withoutDeniedLinks(r *http.Request, document []byte) []byte {
 	deniesOnTopic := v.topicDenials(r, links)
 	return renderedLink().ReplaceAllFunc(document, func(whole []byte) []byte {
 		parts := renderedLink().FindSubmatch(whole)
-		path, attributes, content := string(parts[1]), string(parts[3]), parts[4]
-		_, isAction := actions[path]
-		isDenied := v.lacks(pages[path].rights) || (isAction && isReadOnly) || deniesOnTopic(topicOf(parts))
+		path, attributes, content := parts[1], string(parts[3]), parts[4]
+		_, isAction := actions[string(path)]
+		isDenied := v.lacks(pages[string(path)].rights) || (isAction && isReadOnly) || deniesOnTopic(topicOf(parts))
 		switch {
 		case !isDenied:
 			return whole
