@@ -71,7 +71,7 @@ func (s *Store) ShortLogs() map[protocol.TopicPartition]int64 {
 	}
 	short := map[protocol.TopicPartition]int64{} // a map keeps the memory of deleted entries
 	for tp, offset := range reached {
-		if l, ok := s.Get(tp); !ok || l.TopicID() == protocol.ZeroUUID || l.LEO() < offset {
+		if l, ok := s.Get(tp); offset > 0 && (!ok || l.TopicID() == protocol.ZeroUUID || l.LEO() < offset) {
 			short[tp] = offset
 		}
 	}
@@ -84,9 +84,7 @@ func (d *Dir) raiseToCheckpoints(reached map[protocol.TopicPartition]int64) {
 	defer d.checkpoint.Unlock()
 	for _, offsets := range d.checkpointsLocked() {
 		for tp, offset := range *offsets {
-			if offset > reached[tp] {
-				reached[tp] = offset
-			}
+			reached[tp] = max(reached[tp], offset)
 		}
 	}
 }
@@ -110,7 +108,10 @@ func (s *Store) recordMissingLogs(d *Dir) error {
 	reached := map[protocol.TopicPartition]int64{}
 	d.raiseToCheckpoints(reached)
 	for tp, offset := range reached {
-		if _, ok := s.Get(tp); !ok && !s.Unopened(tp) {
+		if !record.IsSynced {
+			offset = max(offset, 1) // The first records may be newer than the checkpoints.
+		}
+		if _, ok := s.Get(tp); !ok && offset > 0 && !s.Unopened(tp) {
 			missing[tp.String()] = max(missing[tp.String()], offset)
 		}
 	}

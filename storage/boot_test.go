@@ -1,11 +1,14 @@
 package storage
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
@@ -149,4 +152,50 @@ func TestChangeOfADirectorysIdentityKeepsTheRest(t *testing.T) {
 
 	expectError(t, "a new ID for no directory", SetDirectoryID(mem, "/none", protocol.UUID{3}, now()), fs.ErrNotExist)
 	expectError(t, "a new version for no directory", RequireTiering(mem, "/none", true, now()), fs.ErrNotExist)
+}
+
+func TestCheckpointsNameTheLogsSoonAfterTheyChange(t *testing.T) {
+	remove := func(r *testReplica) error { return r.mem.RemoveAll("/d/new-0") }
+	for name, c := range map[string]struct {
+		change, afterKill func(*testReplica) error
+		missing           string
+	}{
+		"a new log that is removed by hand": {createNewLog, remove, "map[new-0:1]"},
+		"a deleted log":                     {func(r *testReplica) error { return r.store.Delete(tp("t", 0)) }, nil, "map[]"},
+		"a log that is set aside":           {func(r *testReplica) error { return r.store.SetAside(tp("t", 0)) }, nil, "map[]"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := fullReplica(t)
+			check(t, r.owner.SaveBoot(Boot{"b", 1}))
+			ctx, stop := context.WithCancel(t.Context())
+			go r.store.Run(ctx, nil)
+			time.Sleep(time.Second)
+			check(t, c.change(r))
+			time.Sleep(100 * time.Millisecond)
+			stop()
+			synctest.Wait()
+			if r.mem = r.mem.Kill(); c.afterKill != nil {
+				check(t, c.afterKill(r))
+			}
+			r.open(r.mem)
+			record, _ := bootfile.Read(r.mem, "/d")
+			expectEqual(t, "the missing logs after "+name, fmt.Sprint(record.Missing), c.missing)
+			expectEqual(t, "the short logs after "+name, len(r.store.ShortLogs()), 0)
+		})
+	}
+}
+
+func createNewLog(r *testReplica) error {
+	_, err := r.store.Create(tp("new", 0), protocol.UUID{9}, nil)
+	return err
+}
+
+func TestLogThatWasEmptyAtACleanShutdownHasLostNothing(t *testing.T) {
+	r := emptyReplica(t)
+	check(t, r.owner.SaveBoot(Boot{"b", 1}))
+	closeStore(t, r.store, 1)
+	check(t, r.mem.RemoveAll(r.Path()))
+	r.open(r.mem)
+	record, _ := bootfile.Read(r.mem, "/d")
+	expectEqual(t, "the missing logs", len(record.Missing), 0)
 }

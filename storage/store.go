@@ -144,6 +144,8 @@ type Store struct {
 	// wake tells runDeletions that a removal may be due earlier. Size 1 is enough, because
 	// runDeletions checks all deleted logs each time.
 	wake chan struct{}
+	// logsChanged tells Run that a log was created or removed. Size 1 is enough, because one checkpoint serves all.
+	logsChanged chan struct{}
 	// flushers has an entry for each directory, and never changes.
 	flushers map[*Dir]flusher
 	// retainNow requests a retention pass. Size 1 is enough, because one pass serves all requests.
@@ -323,6 +325,7 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 	if s.logCounts != nil {
 		s.logCounts[dir]++
 	}
+	wait.Signal(s.logsChanged)
 	return l, nil
 }
 
@@ -369,6 +372,7 @@ func (s *Store) Delete(tps ...protocol.TopicPartition) error {
 		errs = append(errs, d.syncNames())
 	}
 	s.signal()
+	wait.Signal(s.logsChanged)
 	return errors.Join(errs...)
 }
 
@@ -430,6 +434,7 @@ func (s *Store) SetAside(tp protocol.TopicPartition) error {
 			errs = append(errs, s.setAside(l, tp))
 		}
 	}
+	wait.Signal(s.logsChanged)
 	return errors.Join(errs...)
 }
 

@@ -50,6 +50,7 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 	defer expire.Stop()
 	loaded, crowded := s.cfg.Now(), time.NewTimer(0)
 	defer crowded.Stop()
+	var settled <-chan time.Time
 	skip := 0 // ticks of watermarks
 	for {
 		select {
@@ -57,6 +58,10 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 			return nil
 		case <-recovery.C:
 			s.eachDir(s.checkpointRecoveryPoints)
+		case <-s.logsChanged:
+			settled = time.After(s.settleTime())
+		case <-settled:
+			s.eachDir(s.checkpointNames)
 		case <-starts.C:
 			s.eachDir(s.checkpointLogStarts)
 		case <-watermarks.C:
@@ -187,13 +192,37 @@ func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, starts logStart
 	return s.checkpointLogStarts(d)
 }
 
-// forget takes what the checkpoints say of a log that is no more out of them,
-// before another one has its name: it would begin, and be believed, where the
-// first one did. What else is gone goes with it.
+// settleTime is how long no log must be created or removed before checkpointNames runs. A checkpoint
+// would hold up the creation of further logs, and its cost grows with their number.
+func (s *Store) settleTime() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Duration(1+len(s.logs)/idleLogsPerTick) * 50 * time.Millisecond
+}
+
+// checkpointNames makes the checkpoints name exactly the logs that a directory has. After a crash, they are
+// the only evidence that a missing log has existed.
+func (s *Store) checkpointNames(d *Dir) error {
+	s.creating.Lock()
+	err := s.forgetRemovedLogs(d)
+	s.creating.Unlock()
+	if err != nil {
+		return err
+	}
+	return s.checkpointRecoveryPoints(d)
+}
+
+// forget takes a removed log out of the checkpoints before a new log gets its name. The new log would
+// otherwise inherit its offsets.
 func (s *Store) forget(d *Dir, tp protocol.TopicPartition) error {
 	if !d.remembers(tp) {
 		return nil
 	}
+	return s.forgetRemovedLogs(d)
+}
+
+// forgetRemovedLogs takes all logs that a directory no longer has out of its checkpoints. The caller holds s.creating.
+func (s *Store) forgetRemovedLogs(d *Dir) error {
 	s.mu.Lock()
 	logs, futures := maps.Clone(s.logs), maps.Clone(s.futures)
 	s.mu.Unlock()

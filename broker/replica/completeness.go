@@ -196,7 +196,8 @@ func (r *storeRecovery) noteOrigins(plan plan, img *metadata.Image) {
 		o := origin{reached: r.startup.reached[p.tp]}
 		if !r.hasLog(p) {
 			o.newDirectory = !repair.IsWithdrawn(s.after, p.local) && !directoryOnline(img, s.after, p.local)
-			o.neverWritten = !o.newDirectory && o.reached == 0
+			wasMissing := func(d *storage.Dir) bool { return r.startup.boots[d].WasMissing(p.tp) }
+			o.neverWritten = !o.newDirectory && o.reached == 0 && !slices.ContainsFunc(r.logs.Dirs(), wasMissing)
 		}
 		r.startup.unconfirmed.add(p, o)
 	}

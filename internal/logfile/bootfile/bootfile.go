@@ -23,7 +23,7 @@ type Record struct {
 	// Except holds the sorted results of ReplicaName for the logs that were not known to be whole.
 	Except []string
 	// Missing is set by a later process. It has the directory names of the logs that the process has found missing,
-	// each with an offset that the log had reached.
+	// each with an offset that the log may have reached.
 	Missing map[string]int64
 	// IsKafka is set if the process was Kafka's, and klamm storage migrate node has written the record.
 	IsKafka bool
