@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/saturate"
+
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
@@ -197,7 +199,7 @@ func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, starts logStart
 func (s *Store) settleTime() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Duration(1+len(s.logs)/idleLogsPerTick) * 50 * time.Millisecond
+	return saturate.Duration(int64(1+len(s.logs)/idleLogsPerTick), 50*time.Millisecond)
 }
 
 // checkpointNames makes the checkpoints name exactly the logs that a directory has. After a crash, they are

@@ -25,6 +25,10 @@ type Claim struct {
 // own (figure 8 of the Raft paper), so a replica that has left the ISR may hold uncommitted
 // records of a higher epoch in their place. The relation has no cycles, because only a complete
 // replica is yielded to, and among those it follows Rank.
+//
+// Suppose that broker 1 leads in epoch 6, writes a record that nobody fetches, and fails. Broker 2 then leads in
+// epoch 7. It writes nothing, but commits records from epoch 5 that broker 1 lacks. Broker 1 now has the higher
+// last epoch, but electing it would truncate committed records.
 func (c Claim) YieldsTo(later Claim) bool {
 	if later.Complete && !c.Complete && later.endsInDamage() && c.End.Compare(later.End) <= 0 {
 		return true // the election of c would truncate the damaged records, which may be committed
