@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 	"unicode/utf8"
 
 	"github.com/klamm/klamm/internal/base/fieldfilter"
@@ -66,59 +65,14 @@ func ParseWhere(text string) (Filter, error) {
 		return Filter{}, fmt.Errorf("the condition %.100q is invalid: %w", text, err)
 	}
 	return Filter{condition: condition, evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
+		// Fields cannot be read from data that only looks encoded, and the record may have had no decoder.
+		key, value := r.Encodings()
+		keyIsEncoded := key != NotEncoded || (r.DecodedKey == nil && r.mayHaveSchema(r.Key, keySchemaHeader))
+		valueIsEncoded := value != NotEncoded || (r.DecodedValue == nil && r.mayHaveSchema(r.Value, valueSchemaHeader))
 		return condition.Evaluate(m,
-			fieldfilter.Part{Data: r.ReadableKey(), Encoded: r.keyIsEncoded() || r.keyIsUnread(), TimeUnits: r.KeySchema.timeUnits()},
-			fieldfilter.Part{Data: r.ReadableValue(), Encoded: r.valueIsEncoded() || r.valueIsUnread(), TimeUnits: r.ValueSchema.timeUnits()})
+			fieldfilter.Part{Data: r.ReadableKey(), Encoded: keyIsEncoded, TimeUnits: r.KeySchema.timeUnits()},
+			fieldfilter.Part{Data: r.ReadableValue(), Encoded: valueIsEncoded, TimeUnits: r.ValueSchema.timeUnits()})
 	}}, nil
-}
-
-func (s *Schema) timeUnits() map[string]time.Duration {
-	if s == nil {
-		return nil
-	}
-	return s.TimeUnits
-}
-
-func (r *Record) keyIsEncoded() bool {
-	return r.DecodedKey == nil && r.mayHaveSchema(r.Key, "__key_schema_id")
-}
-
-func (r *Record) valueIsEncoded() bool {
-	return r.DecodedValue == nil && r.mayHaveSchema(r.Value, "__value_schema_id")
-}
-
-// mayHaveSchema tells binary data from text, because DecodeError does not say which part it is about.
-// A registry's frame and the records of internal topics begin with a zero byte.
-func (r *Record) mayHaveSchema(data []byte, header string) bool {
-	namesSchema := func(h Header) bool { return h.Key == header }
-	return len(data) > 0 && (data[0] == 0 || (slices.ContainsFunc(r.Headers, namesSchema) && !json.Valid(data)))
-}
-
-// describesSchemas is false for a decoder that tells only by DecodeError that it has left a part encoded.
-func (r *Record) describesSchemas() bool { return r.KeySchema != nil || r.ValueSchema != nil }
-
-// exists is false if a decoder has ruled out that the data has a schema.
-func (s *Schema) exists() bool { return s != nil && (!s.IsDoubtful || s.ID != "") }
-
-func (r *Record) keyIsUnread() bool {
-	if r.describesSchemas() {
-		return r.KeySchema.exists() && r.DecodedKey == nil
-	}
-	return r.DecodeError != "" && r.keyIsEncoded()
-}
-
-func (r *Record) valueIsUnread() bool {
-	if r.describesSchemas() {
-		return r.ValueSchema.exists() && r.DecodedValue == nil
-	}
-	return r.DecodeError != "" && r.valueIsEncoded()
-}
-
-// hasUnreadPart leaves out the parts that may have no schema, because a key that is a number or a hash
-// would otherwise make every search of its topic incomplete.
-func (r *Record) hasUnreadPart() bool {
-	isDoubtful := func(s *Schema) bool { return s != nil && s.IsDoubtful }
-	return (r.keyIsUnread() && !isDoubtful(r.KeySchema)) || (r.valueIsUnread() && !isDoubtful(r.ValueSchema))
 }
 
 // isBinary reports whether the operand of a filter is no text. Such a filter compares the stored bytes, and so
@@ -135,9 +89,10 @@ func partFilter(isKey, isRegexp bool, operand string, test partTest) Filter {
 	// A key with fields never equals such a text, although the user may mean that key.
 	needsPlainKey := isKey && !isRegexp && !comparesBytes && !strings.HasPrefix(operand, "{")
 	return Filter{findsPieces: findsPieces, evaluate: func(m *fieldfilter.Matcher, r *Record) fieldfilter.Result {
-		stored, decoded, isUnread := r.Value, r.DecodedValue, r.valueIsUnread()
+		key, value := r.Encodings()
+		stored, decoded, isUnread := r.Value, r.DecodedValue, value != NotEncoded
 		if isKey {
-			stored, decoded, isUnread = r.Key, r.DecodedKey, r.keyIsUnread()
+			stored, decoded, isUnread = r.Key, r.DecodedKey, key != NotEncoded
 		}
 		isEncoded := isUnread || decoded != nil
 		trustsBytes := !isEncoded || comparesBytes || (isUnread && findsPieces) || isJSONText(stored)
@@ -225,7 +180,9 @@ func containing(operand string) Filter {
 			return fieldfilter.True
 		case comparesBytes:
 			return fieldfilter.ResultOf(bytes.Contains(r.Value, wanted) || bytes.Contains(r.Key, wanted))
-		case r.hasUnreadPart():
+		}
+		// MaybeEncoded does not count, because keys that are numbers would make every search of their topic incomplete.
+		if key, value := r.Encodings(); key == Encoded || value == Encoded {
 			return fieldfilter.Unknown
 		}
 		return fieldfilter.False

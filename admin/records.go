@@ -104,19 +104,6 @@ type Record struct {
 	Truncated bool `json:"truncated,omitempty"`
 }
 
-// Schema describes the schema of a key or a value.
-type Schema struct {
-	// ID is the number or the GUID that the record names. It is empty if the record names none.
-	ID string
-	// Format is Avro, Protobuf or JSON Schema, and Name is that of the data's type. Both are empty if unknown.
-	Format, Name string
-	// IsDoubtful is set if the data has not been decoded, and may only look as if it began with an ID.
-	// If that is all but certain, ID is empty.
-	IsDoubtful bool
-	// TimeUnits has the names of the fields whose numbers are times since 1970, each with its unit.
-	TimeUnits map[string]time.Duration
-}
-
 // ReadableKey returns the decoded key, or else the key itself.
 func (r *Record) ReadableKey() []byte { return decodedOr(r.DecodedKey, r.Key) }
 

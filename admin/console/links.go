@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"context"
 	"html"
 	"maps"
@@ -49,19 +50,20 @@ func (v *viewer) withoutDeniedLinks(r *http.Request, document []byte) []byte {
 	links := renderedLink().FindAllSubmatch(document, -1)
 	pages, actions, isReadOnly := v.pages(), v.actions(), v.mayChange(r) != nil
 	deniesOnTopic := v.topicDenials(r, links)
-	return renderedLink().ReplaceAllFunc(document, func(whole []byte) []byte {
-		parts := renderedLink().FindSubmatch(whole)
-		path, attributes, content := parts[1], string(parts[3]), parts[4]
-		_, isAction := actions[string(path)]
-		isDenied := v.lacks(pages[string(path)].rights) || (isAction && isReadOnly) || deniesOnTopic(topicOf(parts))
-		switch {
-		case !isDenied:
-			return whole
-		case strings.Contains(attributes, nameMark):
-			return content
+	kept := make([]byte, 0, len(document))
+	for _, link := range links {
+		whole, path, attributes, content := link[0], string(link[1]), string(link[3]), link[4]
+		before, after, _ := bytes.Cut(document, whole)
+		kept, document = append(kept, before...), after
+		_, isAction := actions[path]
+		isDenied := v.lacks(pages[path].rights) || (isAction && isReadOnly) || deniesOnTopic(topicOf(link))
+		if !isDenied {
+			kept = append(kept, whole...)
+		} else if strings.Contains(attributes, nameMark) {
+			kept = append(kept, content...)
 		}
-		return nil
-	})
+	}
+	return append(kept, document...)
 }
 
 // topicOf returns the topic that a match of renderedLink leads to, and the operation that the target needs on it.

@@ -34,18 +34,14 @@ func partsOf(r admin.Record) (key, value recordPart) {
 	key = recordPart{heading: "Key", raw: r.Key, decoded: r.DecodedKey, schema: r.KeySchema}
 	value = recordPart{heading: "Value", raw: r.Value, decoded: r.DecodedValue, schema: r.ValueSchema}
 	if r.DecodeError != "" {
-		// Without schemas, the error is about the whole record.
-		key.hasFailed, value.hasFailed = key.isEncoded(), value.isEncoded() || (key.schema == nil && value.schema == nil)
+		keyEncoding, valueEncoding := r.Encodings()
+		isAboutRecord := key.schema == nil && value.schema == nil
+		key.hasFailed, value.hasFailed = keyEncoding == admin.Encoded, valueEncoding == admin.Encoded || isAboutRecord
 	}
 	return key, value
 }
 
 func (p recordPart) name() string { return strings.ToLower(p.heading) }
-
-// isEncoded reports whether the part has a schema, and has not been decoded.
-func (p recordPart) isEncoded() bool {
-	return p.schema != nil && !p.schema.IsDoubtful && p.decoded == nil
-}
 
 // shown returns the decoded part, unless the user has chosen a notation for its bytes.
 func (p recordPart) shown(q query) (data []byte, isDecoded bool) {
@@ -58,7 +54,7 @@ func (p recordPart) shown(q query) (data []byte, isDecoded bool) {
 // schemaText names the format, the type and the ID of the part's schema, as far as they are known.
 func (p recordPart) schemaText() string {
 	s := p.schema
-	if s == nil || s.IsDoubtful {
+	if s == nil || s.Encoding != admin.Encoded {
 		return ""
 	}
 	known := []string{s.Format, clip(s.Name), choose(s.ID == "", "", "schema "+s.ID)}
@@ -67,8 +63,8 @@ func (p recordPart) schemaText() string {
 
 // needsRegistry reports whether the decoder has found a schema's ID in a record, and has had no registry to ask.
 func needsRegistry(r admin.Record) bool {
-	key, value := partsOf(r)
-	return r.DecodeError == "" && (key.isEncoded() || value.isEncoded())
+	key, value := r.Encodings()
+	return r.DecodeError == "" && (key == admin.Encoded || value == admin.Encoded)
 }
 
 func registryHint(isNeeded bool) g.Node {
@@ -102,15 +98,7 @@ func (q query) encodeOption(part, schema string) g.Node {
 // what consumers will read. It warns of the other parts that have a schema.
 func (v *viewer) encodeRecord(ctx context.Context, q query, r *admin.Record) (warnings []string, _ error) {
 	encodesKey, encodesValue := q.Has("encode-key") && r.Key != nil, q.Has("encode-value") && r.Value != nil
-	keySchema, valueSchema, warnings := v.topicSchemas(ctx, r.Topic)
-	warnOfPlain := func(part, schema string, isPlain bool) {
-		if isPlain && schema != "" {
-			warnings = append(warnings, "The "+part+" is plain text, although the topic has "+schema+", and consumers may fail on it. "+
-				"To encode it, go back and select \"Encode the "+part+"\".")
-		}
-	}
-	warnOfPlain("key", keySchema, r.Key != nil && !encodesKey)
-	warnOfPlain("value", valueSchema, r.Value != nil && !encodesValue)
+	warnings = v.plainTextWarnings(ctx, r.Topic, r.Key != nil && !encodesKey, r.Value != nil && !encodesValue)
 	if !encodesKey && !encodesValue {
 		return warnings, nil
 	}
@@ -129,6 +117,22 @@ func (v *viewer) encodeRecord(ctx context.Context, q query, r *admin.Record) (wa
 			"A key with an earlier schema has other bytes; see docs/operate/tasks.md#erase-a-key.")
 	}
 	return warnings, nil
+}
+
+func (v *viewer) plainTextWarnings(ctx context.Context, topic string, keyIsPlain, valueIsPlain bool) []string {
+	if !keyIsPlain && !valueIsPlain {
+		return nil
+	}
+	keySchema, valueSchema, warnings := v.topicSchemas(ctx, topic)
+	warn := func(part, schema string, isPlain bool) {
+		if isPlain && schema != "" {
+			warnings = append(warnings, "The "+part+" is plain text, although the topic has "+schema+", and consumers may fail on it. "+
+				"To encode it, go back and select \"Encode the "+part+"\".")
+		}
+	}
+	warn("key", keySchema, keyIsPlain)
+	warn("value", valueSchema, valueIsPlain)
+	return warnings
 }
 
 // storedPart shows a key or a value as it will be stored. Plain JSON is not formatted, because its spaces are stored too.

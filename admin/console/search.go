@@ -156,8 +156,7 @@ func (v *viewer) searchResults(ctx context.Context, q query, t *admin.Topic) (g.
 	}
 	var skipsSchemas atomic.Bool
 	s.OnUnreadable = func(r *admin.Record) {
-		mayHaveKeySchema := r.KeySchema != nil && r.KeySchema.ID != "" && r.DecodedKey == nil && r.DecodeError == ""
-		if needsRegistry(*r) || mayHaveKeySchema {
+		if key, value := r.Encodings(); r.DecodeError == "" && (key != admin.NotEncoded || value != admin.NotEncoded) {
 			skipsSchemas.Store(true)
 		}
 	}

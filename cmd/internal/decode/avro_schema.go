@@ -71,8 +71,8 @@ type avroField struct {
 }
 
 const (
-	// maxAvroSchemaValues limits the JSON values of a schema and its references. A field has three or more.
-	maxAvroSchemaValues = 150_000
+	// maxSchemaValues limits the JSON values of a schema and its references. A field has three or more.
+	maxSchemaValues = 150_000
 	// avroSchemaValueBytes is the memory of one such value, with its share of the types.
 	avroSchemaValueBytes = 200
 )
@@ -107,7 +107,7 @@ type avroParser struct {
 }
 
 func (p *avroParser) parseText(text string) (*avroType, error) {
-	v, err := jsontree.Parse(text, maxAvroSchemaValues-p.values)
+	v, err := jsontree.Parse(text, maxSchemaValues-p.values)
 	if err != nil {
 		return nil, fmt.Errorf("read the schema: %w", err)
 	}

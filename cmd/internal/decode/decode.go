@@ -60,74 +60,93 @@ func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 	if d.local == nil && !mayBeFramed(r.Key, r.Headers) && !mayBeFramed(r.Value, r.Headers) {
 		return nil
 	}
-	Identify(r) // If the registry fails, the caller still learns which parts have a schema.
+	key, value := partsOf(r)
 	local := d.localTypesOf(r.Topic)
-	for _, part := range []struct {
-		name, header string
-		data         []byte
-		local        *schema
-		decoded      *json.RawMessage
-		described    **admin.Schema
-	}{
-		{"key", keyHeader, r.Key, local.key, &r.DecodedKey, &r.KeySchema},
-		{"value", valueHeader, r.Value, local.value, &r.DecodedValue, &r.ValueSchema},
-	} {
-		f, isFramed := frameOf(part.data, part.header, r.Headers)
-		s := part.local
-		var err error
-		switch {
-		case s != nil && isFramed:
-		case s != nil && part.data != nil:
-			f = frame{payload: part.data}
-		case isFramed && d.registry != nil:
-			if s, err = d.registry.schema(ctx, f.schema); err != nil {
-				return err
-			}
-		default:
-			continue
-		}
-		if *part.decoded, err = d.decode(s, f); err == nil {
-			*part.described = s.describe(f)
-			continue
-		}
-		source := "schema " + f.schema.String()
-		switch {
-		case part.local != nil:
-			*part.described, source = s.describe(f), "the .proto file"
-		case f.mayBeNumber() && part.header == valueHeader: // A key stays in doubt, because an erasure must not miss it.
-			*part.described = &admin.Schema{IsDoubtful: true}
-		}
-		*part.decoded = nil
-		r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with %s: %s", r.DecodeError, part.name, source, clip(err)), "; ")
+	// If the registry fails, the caller still learns which parts have a schema.
+	r.KeySchema, r.ValueSchema = key.identify(), value.identify()
+	if err := d.decodePart(ctx, r, key, local.key); err != nil {
+		return err
 	}
+	return d.decodePart(ctx, r, value, local.value)
+}
+
+// storedPart is the key or the value of a record, with the fields that its decoding sets.
+type storedPart struct {
+	name      string
+	data      []byte
+	frame     frame
+	isFramed  bool
+	decoded   *json.RawMessage
+	described **admin.Schema
+}
+
+func partsOf(r *admin.Record) (key, value storedPart) {
+	key = storedPart{name: "key", data: r.Key, decoded: &r.DecodedKey, described: &r.KeySchema}
+	value = storedPart{name: "value", data: r.Value, decoded: &r.DecodedValue, described: &r.ValueSchema}
+	key.frame, key.isFramed = frameOf(r.Key, keyHeader, r.Headers)
+	value.frame, value.isFramed = frameOf(r.Value, valueHeader, r.Headers)
+	return key, value
+}
+
+// decodePart prefers a type of a local file to the registry. It fails only if the registry does.
+func (d *Decoder) decodePart(ctx context.Context, r *admin.Record, p storedPart, local *schema) (err error) {
+	s, f := local, p.frame
+	switch {
+	case local != nil && p.isFramed:
+	case local != nil && p.data != nil:
+		f = frame{payload: p.data}
+	case p.isFramed && d.registry != nil:
+		if s, err = d.registry.schema(ctx, f.schema); err != nil {
+			return err
+		}
+	default:
+		return nil
+	}
+	if *p.decoded, err = d.decode(s, f); err == nil {
+		*p.described = s.describe(f)
+		return nil
+	}
+	source := "schema " + f.schema.String()
+	switch {
+	case local != nil:
+		*p.described, source = s.describe(f), "the .proto file"
+	case f.mayBeNumber() && p.name == "value": // A key stays in doubt, because an erasure must not miss it.
+		*p.described = &admin.Schema{Encoding: admin.NotEncoded}
+	}
+	*p.decoded = nil
+	r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with %s: %s", r.DecodeError, p.name, source, clip(err)), "; ")
 	return nil
 }
 
 // Identify sets the schemas of a record to the IDs that it names. It needs no registry.
 func Identify(r *admin.Record) {
-	r.KeySchema, r.ValueSchema = identify(r.Key, keyHeader, r.Headers), identify(r.Value, valueHeader, r.Headers)
+	key, value := partsOf(r)
+	r.KeySchema, r.ValueSchema = key.identify(), value.identify()
 }
 
-func identify(data []byte, header string, headers []admin.Header) *admin.Schema {
-	f, isFramed := frameOf(data, header, headers)
-	switch {
-	case !isFramed, bytes.HasPrefix(data, []byte("{")) && json.Valid(data): // A JSON object is readable as it is.
+func (p storedPart) identify() *admin.Schema {
+	switch f := p.frame; {
+	case !p.isFramed, bytes.HasPrefix(p.data, []byte("{")) && json.Valid(p.data): // A JSON object is readable as it is.
 		return nil
 	case f.header == nil && f.schema.id > maxLikelyID:
-		return &admin.Schema{IsDoubtful: true}
+		return &admin.Schema{Encoding: admin.NotEncoded}
+	case f.mayBeNumber() && p.name == "key":
+		// Keys are often large numbers. Values rarely are, so a search must not pass over a value of that size.
+		return &admin.Schema{ID: f.schema.String(), Encoding: admin.MaybeEncoded}
 	}
-	// Keys are often large numbers. Values rarely are, so a search must not pass over a value of that size.
-	return &admin.Schema{ID: f.schema.String(), IsDoubtful: header == keyHeader && f.mayBeNumber()}
+	return &admin.Schema{ID: p.frame.schema.String()}
 }
 
 // maxLikelyID tells IDs from hashes, of which one in 256 begins with a zero byte. Registries count from 1 or
 // from 100,001.
 const maxLikelyID = 1<<24 - 1
 
-// mayBeNumber reports whether the frame has the size of a long or a double in Kafka's serializers.
+// NumberBytes is the size of a long or a double in Kafka's serializers.
+const NumberBytes = 8
+
 func (f frame) mayBeNumber() bool {
-	const numberBytes, prefixBytes = 8, 5
-	return f.header == nil && prefixBytes+len(f.payload) == numberBytes
+	const prefixBytes = 5
+	return f.header == nil && prefixBytes+len(f.payload) == NumberBytes
 }
 
 func (d *Decoder) decode(s *schema, f frame) (json.RawMessage, error) {
@@ -227,7 +246,7 @@ func (s *schema) describe(f frame) *admin.Schema {
 // compileJSON takes only the title and the times from a JSON Schema, which is therefore usable even if it is invalid.
 func compileJSON(text string) *schema {
 	s := &schema{format: "JSON Schema", decode: decodeJSON, encoder: jsonEncoder}
-	if v, err := jsontree.Parse(text, maxAvroSchemaValues); err == nil {
+	if v, err := jsontree.Parse(text, maxSchemaValues); err == nil {
 		times := timeFields{}
 		times.collect(v)
 		s.name, s.timeUnits, s.bytes = v.MemberText("title"), times, len(text)

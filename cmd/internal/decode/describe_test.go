@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -31,20 +32,17 @@ func TestRecordNamesItsFormatAndSchema(t *testing.T) {
 }
 
 func TestNumbersAndHashesOnlyLookLikeAnID(t *testing.T) {
-	for key, want := range map[string]string{
-		"text":                             "none",
-		"\x00\x00\x00\x00\x00\x00\x00\x07": "none",
-		"\x00\x00\x00\x00\x65\x53\xf1\x00": "101, doubtful: true",
-		"\x00\x80\x00\x00\x00 of a hash":   ", doubtful: true",
-		"\x00\x00\x00\x00\x03\x084711":     "3, doubtful: false",
+	for key, want := range map[string]*admin.Schema{
+		"text":                             nil,
+		"\x00\x00\x00\x00\x00\x00\x00\x07": nil,
+		"\x00\x00\x00\x00\x65\x53\xf1\x00": {ID: "101", Encoding: admin.MaybeEncoded},
+		"\x00\x80\x00\x00\x00 of a hash":   {Encoding: admin.NotEncoded},
+		"\x00\x00\x00\x00\x03\x084711":     {ID: "3", Encoding: admin.Encoded},
 	} {
-		r, got := admin.Record{Key: []byte(key)}, "none"
+		r := admin.Record{Key: []byte(key)}
 		Identify(&r)
-		if r.KeySchema != nil {
-			got = fmt.Sprint(r.KeySchema.ID, ", doubtful: ", r.KeySchema.IsDoubtful)
-		}
-		if got != want || r.ValueSchema != nil {
-			t.Errorf("%q: got %s, want %s", key, got, want)
+		if !reflect.DeepEqual(r.KeySchema, want) || r.ValueSchema != nil {
+			t.Errorf("%q: got %+v, want %+v", key, r.KeySchema, want)
 		}
 	}
 }

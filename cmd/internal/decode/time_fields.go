@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"strings"
 	"time"
 
 	"github.com/klamm/klamm/cmd/internal/jsontree"
@@ -36,14 +37,18 @@ func (t timeFields) add(name string, unit time.Duration) {
 // have the logical type on the field, where it has no effect on the encoding.
 func timeUnitOf(v *jsontree.Value) time.Duration {
 	for _, annotation := range []string{"logicalType", "connect.name", "title"} {
-		switch v.MemberText(annotation) {
+		name := v.MemberText(annotation)
+		if strings.Contains(name, "timestamp") && timeNotationOf(name).unit != 0 {
+			return timeNotationOf(name).unit
+		}
+		switch name {
 		case "org.apache.kafka.connect.data.Date", "io.debezium.time.Date":
 			return day
-		case "timestamp-millis", "local-timestamp-millis", "org.apache.kafka.connect.data.Timestamp", "io.debezium.time.Timestamp":
+		case "org.apache.kafka.connect.data.Timestamp", "io.debezium.time.Timestamp":
 			return time.Millisecond
-		case "timestamp-micros", "local-timestamp-micros", "io.debezium.time.MicroTimestamp":
+		case "io.debezium.time.MicroTimestamp":
 			return time.Microsecond
-		case "timestamp-nanos", "local-timestamp-nanos", "io.debezium.time.NanoTimestamp":
+		case "io.debezium.time.NanoTimestamp":
 			return time.Nanosecond
 		}
 	}

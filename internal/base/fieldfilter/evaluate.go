@@ -127,11 +127,12 @@ type step struct {
 
 // comparison tests the field at a path against a literal.
 type comparison struct {
-	onKey    bool
-	path     []step
-	operator operator
-	literal  literal
-	pattern  *Pattern // the compiled literal, for the operator ~
+	onKey     bool
+	path      []step
+	operator  operator
+	literal   literal
+	pattern   *Pattern // the compiled literal, for the operator ~
+	fieldName string   // the last name in the path
 
 	// These are for Hints.
 	text                                     string
@@ -171,7 +172,7 @@ func (c *comparison) evaluate(r *record) Result {
 	case len(c.path) == 0 && c.wantsText() && !part.isJSONString(): // text such as 1.10 or true is also JSON
 		return ResultOf(c.holds(m, operand{kind: stringKind, text: part.Data}))
 	case part.isJSON(), len(part.Data) == 0 && len(c.path) > 0:
-		return ResultOf(c.holdsAt(m, bytes.TrimSpace(part.Data), c.path, part.TimeUnits[c.fieldName()]))
+		return ResultOf(c.holdsAt(m, bytes.TrimSpace(part.Data), c.path, part.TimeUnits[c.fieldName]))
 	case len(c.path) == 0: // keys are often plain text
 		return ResultOf(c.holds(m, operand{kind: stringKind, text: part.Data}))
 	}
@@ -180,9 +181,9 @@ func (c *comparison) evaluate(r *record) Result {
 
 func (c *comparison) wantsText() bool { return c.literal.kind == stringKind }
 
-// fieldName returns the last name in the path, or "".
-func (c *comparison) fieldName() string {
-	for _, s := range slices.Backward(c.path) {
+// lastName returns the last name in a path, or "".
+func lastName(path []step) string {
+	for _, s := range slices.Backward(path) {
 		if s.kind == memberStep {
 			return s.name
 		}

@@ -127,6 +127,7 @@ func (p *parser) term() predicate {
 		p.unknownField()
 	}
 	c.path = p.path()
+	c.fieldName = lastName(c.path)
 	p.steps += 1 + len(c.path)
 	c.operator = p.operator()
 	c.literal = p.literal()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -19,17 +18,10 @@ import (
 func (f *produceFlags) parseSchemas(cmd *cobra.Command) error {
 	anyGiven := func(names ...string) bool { return slices.ContainsFunc(names, cmd.Flags().Changed) }
 	f.encode = f.encode || anyGiven("schema-registry", "key-schema", "value-schema", "key-message", "value-message", "proto-file", "proto-path")
-	switch {
-	case anyGiven("proto-file") && (anyGiven("schema-registry", "key-schema") || cmp.Or(f.valueSchema.Schema, decode.NoSchema) != decode.NoSchema):
+	if anyGiven("proto-file") && (anyGiven("schema-registry", "key-schema") || cmp.Or(f.valueSchema.Schema, decode.NoSchema) != decode.NoSchema) {
 		return cli.Usagef("--proto-file writes no schema ID, so it excludes --schema-registry, --key-schema, and any --value-schema but none")
-	case !f.format.eraseKeys:
-	case f.encode || (f.input != "json" && anyGiven("input")) || anyGiven("repartition", "partition", "key", "key-separator", "tombstones", "file", "delimiter"):
-		return cli.Usagef("--erase-keys takes the bytes and the partition of each key from the output of klamm topic consume --json, " +
-			"so it excludes the flags for other input, for partitions and for encoding")
-	default:
-		f.input, f.resetTimestamps = "json", true
 	}
-	return nil
+	return f.parseErasure(cmd)
 }
 
 func (f *produceFlags) loadEncoder(ctx context.Context, cmd *cobra.Command) (err error) {
@@ -71,36 +63,27 @@ func (f *produceFlags) schemaWarnings(ctx context.Context, cmd *cobra.Command) f
 	if f.encode {
 		advice += " in place of --proto-file"
 	}
-	var lookup sync.Once
+	var hasAsked bool
 	var keySchema, valueSchema string
 	return func(r *admin.Record) (warnings []string) {
-		warn := func(part string, isPlain bool, schema *string) {
-			if !isPlain {
-				return
+		if hasAsked && keySchema == "" && valueSchema == "" {
+			return nil
+		}
+		keyIsPlain, valueIsPlain := decode.PlainParts(r)
+		if !hasAsked && (keyIsPlain || valueIsPlain) {
+			hasAsked = true
+			if keySchema, valueSchema, err = decoder.TopicSchemas(ctx, f.options.Topic); err != nil {
+				warnings = append(warnings, fmt.Sprintf("cannot tell whether %s expects a schema: %v", f.options.Topic, err))
 			}
-			lookup.Do(func() {
-				if keySchema, valueSchema, err = decoder.TopicSchemas(ctx, f.options.Topic); err != nil {
-					warnings = append(warnings, fmt.Sprintf("cannot tell whether %s expects a schema: %v", f.options.Topic, err))
-				}
-			})
-			if *schema != "" {
+		}
+		warn := func(part string, isPlain bool, schema *string) {
+			if isPlain && *schema != "" {
 				warnings = append(warnings, fmt.Sprintf("a %s is sent without a schema, although the registry has %s, and consumers may fail on it; %s", part, *schema, advice))
 				*schema = ""
 			}
 		}
-		keyIsPlain, valueIsPlain := decode.PlainParts(r)
 		warn("key", keyIsPlain, &keySchema)
 		warn("value", valueIsPlain, &valueSchema)
 		return warnings
-	}
-}
-
-// warnUnlessCompacted does not refuse the tombstones, because a consumer may delete its own copy by them.
-func warnUnlessCompacted(ctx context.Context, cmd *cobra.Command, c *admin.Client, topic string) {
-	configs, _ := c.Configs(ctx, admin.TopicResource(topic)) // The principal may lack the permission.
-	for _, e := range configs {
-		if e.Name == "cleanup.policy" && e.Value != nil && !strings.Contains(*e.Value, "compact") {
-			cli.Warnf(cmd, "%s is not compacted, so the values of the keys stay until retention deletes them", topic)
-		}
 	}
 }

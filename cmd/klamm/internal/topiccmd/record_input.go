@@ -12,7 +12,6 @@ import (
 	"slices"
 
 	"github.com/klamm/klamm/admin"
-	"github.com/klamm/klamm/cmd/internal/decode"
 	"github.com/klamm/klamm/cmd/klamm/internal/cli"
 )
 
@@ -28,9 +27,8 @@ type inputFormat struct {
 	headers    []admin.Header
 	tombstones bool
 	memory     produceMemory
-	// eraseKeys turns each record into a tombstone for its key. The records must not be of another topic.
-	eraseKeys bool
-	topic     string
+	// erase, if set, turns a record into a tombstone, or reports that it needs none.
+	erase func(*admin.Record) (isNeeded bool, _ error)
 	// encode, if set, applies schemas to a record. Its input is then always text.
 	encode func(context.Context, *admin.Record) error
 	// check, if set, sees each record as it will be sent.
@@ -41,20 +39,11 @@ type inputFormat struct {
 
 // read sends the records of the input.
 func (f inputFormat) read(ctx context.Context, in io.Reader, records chan<- admin.Record) error {
-	var erased admin.Record // the last tombstone, because a search often finds one key many times
 	send := func(r admin.Record) error {
-		if f.eraseKeys {
-			if r.Key == nil || r.Partition < 0 {
-				return errors.New(`--erase-keys needs the "partition" of a record, and a "key" that is not null`)
+		if f.erase != nil {
+			if isNeeded, err := f.erase(&r); !isNeeded {
+				return err
 			}
-			if r.Topic != "" && r.Topic != f.topic {
-				return fmt.Errorf("the record is of the topic %.250q, so its key cannot be erased in %s", r.Topic, f.topic)
-			}
-			if r.Partition == erased.Partition && erased.Key != nil && bytes.Equal(r.Key, erased.Key) {
-				return nil
-			}
-			r = decode.Tombstone(r)
-			erased = r
 		}
 		r.Headers = append(r.Headers, f.headers...)
 		if f.tombstones && len(r.Value) == 0 {

@@ -78,7 +78,7 @@ func (h *schemaHint) before(print func([]admin.Record) error) func([]admin.Recor
 				continue
 			}
 			decode.Identify(&r)
-			if part, s := encodedPart(&r); s != nil && !s.IsDoubtful {
+			if part, s := encodedPart(&r); s != nil && s.Encoding == admin.Encoded {
 				h.give(fmt.Sprintf("the %s at %s seems to have the ID of schema %s", part, positionOf(&r), s.ID))
 			}
 		}
@@ -93,10 +93,10 @@ func (h *schemaHint) give(finding string) {
 
 // encodedPart returns the part that is most likely to have a schema, among the parts that are not decoded.
 func encodedPart(r *admin.Record) (name string, _ *admin.Schema) {
-	switch {
-	case r.ValueSchema != nil && r.DecodedValue == nil:
+	switch key, value := r.Encodings(); {
+	case value != admin.NotEncoded:
 		return "value", r.ValueSchema
-	case r.DecodedKey == nil:
+	case key != admin.NotEncoded:
 		return "key", r.KeySchema
 	}
 	return "", nil
@@ -124,9 +124,8 @@ func (c *unreadableCheck) report(r *admin.Record) {
 		return
 	}
 	c.first = positionOf(r)
-	const numberBytes = 8
 	otherwise := ""
-	if len(r.Key) == numberBytes || len(r.Value) == numberBytes {
+	if len(r.Key) == decode.NumberBytes || len(r.Value) == decode.NumberBytes {
 		otherwise = "; if the topic has binary numbers and no schemas, pass --decode=false"
 	}
 	switch _, s := encodedPart(r); {

@@ -28,7 +28,7 @@ type produceFlags struct {
 	resetTimestamps        bool
 	delimiter, registry    string
 	keySchema, valueSchema decode.Choice
-	encode                 bool
+	encode, eraseKeys      bool
 	proto                  cli.ProtoFlags
 	maxMemory              string
 }
@@ -93,7 +93,7 @@ the first record that fails, and says how many were acknowledged.`,
 	cmd.Flags().StringVar(&f.valueSchema.Message, "value-message", "", "Protobuf message type of the values (default the schema's first)")
 	cmd.Flags().StringVar(&f.keySchema.Message, "key-message", "", "Protobuf message type of the keys (default the schema's first)")
 	f.proto.RegisterFiles(cmd)
-	cmd.Flags().BoolVar(&f.format.eraseKeys, "erase-keys", false, "send a tombstone for the key of each record in the output of klamm topic consume --json, to its partition")
+	cmd.Flags().BoolVar(&f.eraseKeys, "erase-keys", false, "send a tombstone for the key of each record in the output of klamm topic consume --json, to its partition")
 	cmd.Flags().StringVarP(&f.key, "key", "k", "", "key of all records")
 	cmd.Flags().StringVarP(&f.separator, "key-separator", "K", "", `text between the key and the value in each line; it may have \t and \xNN`)
 	cmd.Flags().BoolVar(&f.format.tombstones, "tombstones", false, "send an empty value as null, which deletes its key from that partition of a compacted topic")
@@ -167,7 +167,7 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 	case len(partitions) == 1 && strings.HasPrefix(target, f.options.Topic+"-"):
 		// A misspelt or deleted topic must not send its records to another.
 		return fmt.Errorf("there is no topic %q; for the partition, write %s/%d", target, f.options.Topic, partitions[0])
-	case len(partitions) == 1 && f.format.eraseKeys:
+	case len(partitions) == 1 && f.eraseKeys:
 		return cli.Usagef("--erase-keys sends each tombstone to the partition of its record, so name only the topic")
 	case len(partitions) == 1:
 		f.options.Partition = &partitions[0]
@@ -177,20 +177,11 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 			return err
 		}
 	}
-	schemaWarnings := f.schemaWarnings(ctx, cmd)
-	warnings, err := c.ProduceWarnings(ctx, f.options)
-	if err != nil {
-		return err
-	}
-	f.format.check = func(r admin.Record) {
-		for _, warning := range append(warnings(r), schemaWarnings(&r)...) {
-			cli.Warnf(cmd, "%s", warning)
-		}
-	}
-	if f.format.eraseKeys {
-		f.format.check = nil // The keys and partitions are those of stored records.
-		f.format.topic = f.options.Topic
+	if f.eraseKeys { // The keys and partitions are those of stored records, and need no check.
+		f.format.erase = (&eraser{topic: f.options.Topic}).erase
 		warnUnlessCompacted(ctx, cmd, c, f.options.Topic)
+	} else if f.format.check, err = f.recordCheck(ctx, cmd, c); err != nil {
+		return err
 	}
 	defer limitHeap(f.format.memory.heapBytes())()
 	count, err := f.format.produce(ctx, c, f.options, cmd.InOrStdin())
@@ -198,7 +189,7 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 		return fmt.Errorf("%w; %d record(s) were produced", err, count)
 	} else if err != nil {
 		return err
-	} else if f.format.eraseKeys && count == 0 {
+	} else if f.eraseKeys && count == 0 {
 		return errors.New("the input has no record, so no key was erased; check the search that should find the records")
 	}
 	if f.JSON {
@@ -206,6 +197,17 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cli
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "produced %d record(s) to %s\n", count, f.options.Topic)
 	return err
+}
+
+// recordCheck returns a function that prints the warnings for a record.
+func (f *produceFlags) recordCheck(ctx context.Context, cmd *cobra.Command, c *admin.Client) (func(admin.Record), error) {
+	schemaWarnings := f.schemaWarnings(ctx, cmd)
+	warnings, err := c.ProduceWarnings(ctx, f.options)
+	return func(r admin.Record) {
+		for _, warning := range append(warnings(r), schemaWarnings(&r)...) {
+			cli.Warnf(cmd, "%s", warning)
+		}
+	}, err
 }
 
 func (f inputFormat) produce(ctx context.Context, c *admin.Client, options admin.ProduceOptions, in io.Reader) (int64, error) {
