@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/klamm/klamm/internal/base/saturate"
-
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
@@ -199,7 +198,7 @@ func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, starts logStart
 func (s *Store) settleTime() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return saturate.Duration(int64(1+len(s.logs)/idleLogsPerTick), 50*time.Millisecond)
+	return saturate.Duration(1+len(s.logs)/idleLogsPerTick, 50*time.Millisecond)
 }
 
 // checkpointNames makes the checkpoints name exactly the logs that a directory has. After a crash, they are
