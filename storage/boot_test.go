@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
@@ -160,9 +161,10 @@ func TestCheckpointsNameTheLogsSoonAfterTheyChange(t *testing.T) {
 		change, afterKill func(*testReplica) error
 		missing           string
 	}{
-		"a new log that is removed by hand": {createNewLog, remove, "map[new-0:1]"},
-		"a deleted log":                     {func(r *testReplica) error { return r.store.Delete(tp("t", 0)) }, nil, "map[]"},
-		"a log that is set aside":           {func(r *testReplica) error { return r.store.SetAside(tp("t", 0)) }, nil, "map[]"},
+		"a new log that is removed by hand": {func(r *testReplica) error { return settle(createLog(r, 0)) }, remove, "map[new-0:0]"},
+		"the same beside steady creations":  {createLogsSteadily, remove, "map[new-0:0]"},
+		"a deleted log":                     {func(r *testReplica) error { return settle(r.store.Delete(tp("t", 0))) }, nil, "map[]"},
+		"a log that is set aside":           {func(r *testReplica) error { return settle(r.store.SetAside(tp("t", 0))) }, nil, "map[]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := fullReplica(t)
@@ -171,7 +173,6 @@ func TestCheckpointsNameTheLogsSoonAfterTheyChange(t *testing.T) {
 			go r.store.Run(ctx, nil)
 			time.Sleep(time.Second)
 			check(t, c.change(r))
-			time.Sleep(100 * time.Millisecond)
 			stop()
 			synctest.Wait()
 			if r.mem = r.mem.Kill(); c.afterKill != nil {
@@ -185,9 +186,53 @@ func TestCheckpointsNameTheLogsSoonAfterTheyChange(t *testing.T) {
 	}
 }
 
-func createNewLog(r *testReplica) error {
-	_, err := r.store.Create(tp("new", 0), protocol.UUID{9}, nil)
+func settle(err error) error {
+	time.Sleep(100 * time.Millisecond)
 	return err
+}
+
+func createLog(r *testReplica, partition int32) error {
+	_, err := r.store.Create(tp("new", partition), protocol.UUID{9}, nil)
+	return err
+}
+
+func createLogsSteadily(r *testReplica) (err error) {
+	for partition := range int32(30) {
+		err = errors.Join(err, createLog(r, partition))
+		time.Sleep(20 * time.Millisecond)
+	}
+	return err
+}
+
+func TestEmptyLogThatTheStoreHasRetiredJustBeforeAKillIsNotMissing(t *testing.T) {
+	for name, retire := range map[string]func(*Store, protocol.TopicPartition) error{
+		"deleted":   func(s *Store, tp protocol.TopicPartition) error { return s.Delete(tp) },
+		"set aside": (*Store).SetAside,
+	} {
+		r := emptyReplica(t)
+		check(t, r.owner.SaveBoot(Boot{"b", 1}))
+		check(t, r.store.checkpointNames(r.owner))
+		check(t, retire(r.store, tp("t", 0)))
+		r.open(r.mem.Kill())
+		record, _ := bootfile.Read(r.mem, "/d")
+		expectEqual(t, "the missing logs after one was "+name, len(record.Missing), 0)
+	}
+}
+
+func TestEmptyLogIsMissingAfterAKillUntilItIsPutBack(t *testing.T) {
+	r := emptyReplica(t)
+	check(t, r.owner.SaveBoot(Boot{"b", 1}))
+	check(t, r.store.checkpointNames(r.owner))
+	for _, step := range []struct {
+		from, to  string
+		isMissing bool
+	}{{"/d/t-0", "/d/later-0", true}, {"/d/later-0", "/d/t-0", false}} {
+		mem := r.mem.Kill()
+		check(t, mem.Rename(step.from, step.to))
+		r.open(mem)
+		record, _ := bootfile.Read(mem, "/d")
+		expectEqual(t, "is missing in "+step.to, record.WasMissing(tp("t", 0)), step.isMissing)
+	}
 }
 
 func TestLogThatWasEmptyAtACleanShutdownHasLostNothing(t *testing.T) {

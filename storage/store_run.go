@@ -51,8 +51,9 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 	defer expire.Stop()
 	loaded, crowded := s.cfg.Now(), time.NewTimer(0)
 	defer crowded.Stop()
-	var settled <-chan time.Time
-	skip := 0 // ticks of watermarks
+	var namesDue <-chan time.Time
+	var namesDeadline time.Time // zero unless namesDue is pending
+	skip := 0                   // ticks of watermarks
 	for {
 		select {
 		case <-ctx.Done():
@@ -60,8 +61,13 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 		case <-recovery.C:
 			s.eachDir(s.checkpointRecoveryPoints)
 		case <-s.logsChanged:
-			settled = time.After(s.settleTime())
-		case <-settled:
+			settleTime := s.settleTime()
+			if namesDeadline.IsZero() {
+				namesDeadline = time.Now().Add(maxSettleTimes * settleTime)
+			}
+			namesDue = time.After(min(settleTime, time.Until(namesDeadline)))
+		case <-namesDue:
+			namesDeadline = time.Time{}
 			s.eachDir(s.checkpointNames)
 		case <-starts.C:
 			s.eachDir(s.checkpointLogStarts)
@@ -192,6 +198,9 @@ func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, starts logStart
 	}
 	return s.checkpointLogStarts(d)
 }
+
+// maxSettleTimes limits how long a stream of creations and deletions can postpone checkpointNames.
+const maxSettleTimes = 10
 
 // settleTime is how long no log must be created or removed before checkpointNames runs. A checkpoint
 // would hold up the creation of further logs, and its cost grows with their number.

@@ -23,7 +23,7 @@ type Record struct {
 	// Except holds the sorted results of ReplicaName for the logs that were not known to be whole.
 	Except []string
 	// Missing is set by a later process. It has the directory names of the logs that the process has found missing,
-	// each with an offset that the log may have reached.
+	// each with an offset that the log had reached.
 	Missing map[string]int64
 	// IsKafka is set if the process was Kafka's, and klamm storage migrate node has written the record.
 	IsKafka bool
@@ -136,7 +136,11 @@ func (r Record) Excepts(topic protocol.UUID, partition int32) bool {
 
 // WasMissing reports whether Missing names a partition.
 func (r Record) WasMissing(tp protocol.TopicPartition) bool {
-	return len(r.Missing) > 0 && r.Missing[tp.String()] > 0
+	if len(r.Missing) == 0 {
+		return false
+	}
+	_, found := r.Missing[tp.String()]
+	return found
 }
 
 // SharesPageCache reports whether a process with this boot ID and mount sees the recorded process's unsynced writes.
