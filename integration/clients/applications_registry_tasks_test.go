@@ -55,6 +55,8 @@ func TestSchemaRegistryUserFindsErasesAndCorrectsRecords(t *testing.T) {
 	expect(profile, strings.Replace(verify, "c7", "misspelt", 1), false)
 	expect(profile, `echo empty= | klamm topic produce blank -K =`, true)
 	expect(profile, strings.NewReplacer("c7", "empty", "customers", "blank").Replace(verify), false)
+	expect(profile, `echo word=null | klamm topic produce blank -K =`, true)
+	expect(profile, strings.NewReplacer("c7", "word", "customers", "blank").Replace(verify), false)
 	expect(noProfile, erase, false, "no key was erased")
 	expect(noProfile, verify, false)
 	expect(profile, erase, true, "produced 1 record(s)")
