@@ -96,6 +96,9 @@ func (l *Log) beginRead(r *segmentRead, q *segment.Query) (bool, error) {
 	return true, nil
 }
 
+// backlogReadBytes is the size from which a read that leaves records behind is taken for that of a lagging consumer.
+const backlogReadBytes = 128 << 10
+
 // finish returns the selected batches. The slice takes over the reference to the file.
 func (r *segmentRead) finish(selected segment.Selection) (*Slice, error) {
 	if selected.Size == 0 {
@@ -105,6 +108,11 @@ func (r *segmentRead) finish(selected segment.Selection) (*Slice, error) {
 	s := new(r.slice)
 	s.read, s.next, s.position, s.size = selected.Span, selected.Next, selected.Position, int(selected.Size)
 	s.file.Narrow(s.read.End())
+	if selected.Size >= backlogReadBytes && selected.End() < r.Size {
+		// Select reads a batch header at the end of each read before the bytes in front of it. If the read-ahead
+		// has not reached that header, the reader waits for the disk, and the kernel takes its reads for random.
+		s.file.ExpectSequentialReads()
+	}
 	if r.verify {
 		if err := s.Verify(); err != nil {
 			s.Release()

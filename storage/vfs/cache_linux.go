@@ -22,3 +22,8 @@ func (f osFile) Evict(n int64) error {
 	}
 	return os.NewSyscallError("fadvise", unix.Fadvise(int(f.Fd()), 0, n, unix.FADV_DONTNEED))
 }
+
+// ExpectSequentialReads doubles the kernel's read-ahead for this descriptor.
+func (f osFile) ExpectSequentialReads() {
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_SEQUENTIAL) // Without the advice, reads are only slower.
+}

@@ -28,6 +28,8 @@ type File struct {
 	holds  int
 	recent bool // used since the last eviction pass
 	closed bool
+	// isSequential is set once the current descriptor has been told to expect sequential reads.
+	isSequential bool
 	// closeErr is the first error from closing a descriptor. Network file systems
 	// report failed writes that way, so Sync returns it.
 	closeErr error
@@ -61,7 +63,7 @@ func (f *File) closeDescriptorLocked() {
 	if f.closeErr == nil {
 		f.closeErr = err
 	}
-	f.file = nil
+	f.file, f.isSequential = nil, false
 }
 
 // Ready gives the file a descriptor, or returns the reason why it cannot have one now.
@@ -192,4 +194,14 @@ func (f *File) Advise(advise func(vfs.Cached) error) error {
 		}
 		return nil
 	})
+}
+
+// ExpectSequentialReads asks the operating system to read further ahead, if the file has a descriptor.
+func (f *File) ExpectSequentialReads() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if file, ok := f.file.(interface{ ExpectSequentialReads() }); ok && !f.isSequential {
+		file.ExpectSequentialReads()
+		f.isSequential = true
+	}
 }
