@@ -41,12 +41,12 @@ type Conn struct {
 
 	server  *Server
 	log     zerolog.Logger
-	netConn net.Conn      // the socket, for deadlines and for closing from outside
-	stream  net.Conn      // carries the requests and responses: netConn or tls
-	tls     *tlsconn.Conn // nil without TLS, and before the handshake
-	session *session      // nil without SASL
-	tcp     *net.TCPConn  // netConn if it is a TCP connection without TLS, for sendfile
-	tcpRaw  syscall.RawConn
+	netConn net.Conn        // the socket, for deadlines and for closing from outside
+	stream  net.Conn        // carries the requests and responses: netConn or tls
+	tls     *tlsconn.Conn   // nil without TLS, and before the handshake
+	session *session        // nil without SASL
+	tcp     *net.TCPConn    // netConn if it is a TCP connection without TLS, for sendfile
+	raw     syscall.RawConn // of netConn, or nil if that is no TCP connection
 	in      *input
 	// cancel ends the context of run.
 	cancel context.CancelFunc
@@ -127,9 +127,13 @@ func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 		ahead: true,
 		log:   s.log.With().Uint64("connection", id).Stringer("remote", nc.RemoteAddr()).Logger(),
 	}
+	var plain syscall.RawConn // set if the socket carries the requests themselves
 	if tcp, ok := nc.(*net.TCPConn); ok {
-		if raw, err := tcp.SyscallConn(); err == nil && s.cfg.Security.TLS == nil {
-			c.tcp, c.tcpRaw = tcp, raw
+		if raw, err := tcp.SyscallConn(); err == nil {
+			c.raw = raw
+			if s.cfg.Security.TLS == nil {
+				c.tcp, plain = tcp, raw
+			}
 		}
 		// If the operating system rejects a buffer size, its default stays in effect.
 		if n := s.cfg.SendBuffer; n > 0 {
@@ -142,7 +146,7 @@ func newConn(s *Server, id uint64, nc net.Conn) *Conn {
 	if s.cfg.Security.SASL != nil {
 		c.session = new(session)
 	}
-	c.in = newInput(nc, c.tcpRaw, s.cfg.Memory)
+	c.in = newInput(nc, plain, s.cfg.Memory)
 	c.noteActivity()
 	return c
 }

@@ -104,13 +104,14 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 	} else {
 		c.history.followers = 0
 	}
+	if c.server.cfg.Throttle == nil {
+		return c.answer(ctx, cancel, &p) // The request is not kept during a slow write.
+	}
 	if err := c.answer(ctx, cancel, &p); err != nil {
 		return err
 	}
-	if c.server.cfg.Throttle != nil {
-		if d := c.server.cfg.Throttle(req); d > 0 && !wait.Sleep(ctx, d) {
-			return ctx.Err()
-		}
+	if d := c.server.cfg.Throttle(req); d > 0 && !wait.Sleep(ctx, d) {
+		return ctx.Err()
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"os"
 	"sync"
@@ -29,13 +30,14 @@ const (
 
 // gather collects a response and writes it in few calls: writev for bytes, and sendfile for large
 // regions. Under TLS each piece of a vector takes a record of its own, so small pieces are copied
-// together. All copies go to one buffer, which is all that a slow reader holds besides the response.
+// together. All copies go to one buffer, which the gather gives up while it waits for a slow reader.
 type gather struct {
 	ctx  context.Context // of the response
 	conn *Conn
 	vec  net.Buffers
 	size int // the bytes in vec
 
+	wanted int // the class of the buffer that suits the response
 	buf    *[]byte
 	leased int64  // of Memory.copying
 	free   []byte // the rest of buf
@@ -51,20 +53,57 @@ type gather struct {
 
 var gathers = sync.Pool{New: func() any { return new(gather) }}
 
-// newGather returns a gather for a response. It has a large buffer if the response needs one and the
-// node has the memory.
 func newGather(ctx context.Context, c *Conn, head []byte, parts []Part) *gather {
 	g := gathers.Get().(*gather)
 	g.ctx, g.conn = ctx, c
-	wanted := class(min(g.copiedBytes(head, parts), flushSize))
-	if size := int64(classSize(wanted)); wanted > connectionCopyClass && c.server.cfg.Memory.copying.tryAcquire(size) {
+	g.wanted = class(min(g.copiedBytes(head, parts), flushSize))
+	room := math.MaxInt
+	if g.wanted > connectionCopyClass {
+		room = sendRoom(c.raw)
+	}
+	g.takeBuffer(room)
+	return g
+}
+
+// takeBuffer takes a large buffer if the response needs one, the socket has room for it, and the node has the memory.
+func (g *gather) takeBuffer(room int) {
+	taken := g.wanted
+	for taken > connectionCopyClass && classSize(taken) > room {
+		taken--
+	}
+	if size := int64(classSize(taken)); taken > connectionCopyClass && g.conn.server.cfg.Memory.copying.tryAcquire(size) {
 		g.leased = size
 	} else {
-		wanted = min(wanted, connectionCopyClass)
+		taken = min(taken, connectionCopyClass)
 	}
-	g.buf = getBuffer(classSize(wanted) - headroom)
+	g.buf = getBuffer(classSize(taken) - headroom)
 	g.free = *g.buf
-	return g
+}
+
+func (g *gather) releaseBuffer() {
+	putBuffer(g.buf)
+	if g.leased > 0 {
+		g.conn.server.cfg.Memory.copying.release(g.leased)
+	}
+	g.buf, g.leased, g.free = nil, 0, nil
+}
+
+// emptyBuffer writes what was gathered, and waits for a turn and for room in the socket without a buffer. A write that
+// had to wait would hold this buffer and those of TLS, so slow readers would use up the large buffers of the node.
+func (g *gather) emptyBuffer() error {
+	if err := g.flush(); err != nil {
+		return err
+	}
+	g.releaseBuffer()
+	g.prepareWrite(classSize(connectionCopyClass))
+	var err error
+	room := sendRoom(g.conn.raw)
+	if room < classSize(g.wanted) {
+		err = awaitWritable(g.conn.raw)
+		room = sendRoom(g.conn.raw)
+	}
+	g.takeBuffer(room)
+	return err
 }
 
 // copiedBytes returns how many bytes of a response will pass through the buffer.
@@ -95,10 +134,7 @@ func (g *gather) sendsFile(r Region) (f *os.File, pos int64, ok bool) {
 // done gives the gather back, written or not.
 func (g *gather) done() {
 	g.reset()
-	putBuffer(g.buf)
-	if g.leased > 0 {
-		g.conn.server.cfg.Memory.copying.release(g.leased)
-	}
+	g.releaseBuffer()
 	*g = gather{vec: g.vec}
 	gathers.Put(g)
 }
@@ -112,7 +148,7 @@ func (g *gather) reset() {
 func (g *gather) add(p []byte) error {
 	if len(p) < copyBelow {
 		if len(p) > g.available() {
-			if err := g.flush(); err != nil {
+			if err := g.emptyBuffer(); err != nil {
 				return err
 			}
 		}
@@ -151,7 +187,7 @@ func (g *gather) addRegion(r Region) error {
 	}
 	for off < n {
 		if g.available() == 0 {
-			if err := g.flush(); err != nil {
+			if err := g.emptyBuffer(); err != nil {
 				return err
 			}
 		}
@@ -186,8 +222,8 @@ func (g *gather) room(n int) []byte {
 	return p
 }
 
-// beginWrite takes a turn and restarts the write timeout, if either is due before a write.
-func (g *gather) beginWrite(bytes int) {
+// prepareWrite takes a turn and restarts the write timeout, if either is due before a write.
+func (g *gather) prepareWrite(bytes int) {
 	hasWaited := false
 	if g.sinceTurn >= bytesPerWriteTurn {
 		hasWaited, g.sinceTurn = g.conn.awaitResponseTurn(g.ctx, turns.Heavy, g.sinceTurn), 0
@@ -196,6 +232,10 @@ func (g *gather) beginWrite(bytes int) {
 		g.conn.setWriteDeadline()
 		g.untilProgress = progressBytes
 	}
+}
+
+func (g *gather) beginWrite(bytes int) {
+	g.prepareWrite(bytes)
 	g.sinceTurn, g.untilProgress = g.sinceTurn+bytes, g.untilProgress-bytes
 }
 

@@ -19,7 +19,7 @@ func (c *Conn) sendfile(f *os.File, pos int64, n int) (int, error) {
 		c.setWriteDeadline()
 		var sent int
 		var sendErr error
-		err := c.tcpRaw.Write(func(fd uintptr) bool {
+		err := c.raw.Write(func(fd uintptr) bool {
 			off := pos + int64(done) // the file's own position is shared by all readers
 			sent, sendErr = unix.Sendfile(int(fd), int(f.Fd()), &off, n-done)
 			return !errors.Is(sendErr, unix.EAGAIN)

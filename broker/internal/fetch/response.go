@@ -10,10 +10,11 @@ import (
 )
 
 // The sizes of a response's parts without strings, rounded up, so that one allocation is enough.
+// A partition takes more only with aborted transactions or tagged fields.
 const (
 	headerSize    = 32
 	topicSize     = 24
-	partitionSize = 72
+	partitionSize = 48
 )
 
 // encode writes the response, which takes ownership of the records.

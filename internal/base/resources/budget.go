@@ -92,9 +92,9 @@ type Remote struct {
 // Budget divides the limits. An eighth of the descriptors stays unassigned, for
 // outgoing connections, Raft's store, checkpoints and other short-lived files.
 func (l Limits) Budget() Budget {
-	// Large buffers for connections only save CPU time. Slow clients hold all that there are, so more
+	// Large buffers for connections only save CPU time. A connection rarely holds one while it waits, so more
 	// than the processors can use would be wasted.
-	usefulBufferBytes := int64(max(l.Processors, 2)) * 16 * mib
+	usefulBufferBytes := int64(max(l.Processors, 2)) * 4 * mib
 	return Budget{
 		Limits:               l,
 		StorageFiles:         l.Descriptors * 3 / 8,
@@ -104,7 +104,7 @@ func (l Limits) Budget() Budget {
 		WaitingResponseBytes: l.MemoryBytes / 8,
 		FrameBytes:           l.MemoryBytes / 8,
 		CodecBytes:           l.MemoryBytes / 8,
-		TLSBufferBytes:       min(max(l.MemoryBytes/64, 32*mib), usefulBufferBytes),
+		TLSBufferBytes:       min(max(l.MemoryBytes/64, 8*mib), usefulBufferBytes),
 		CopyBufferBytes:      min(l.MemoryBytes/128, usefulBufferBytes),
 		CleanerBytes:         l.MemoryBytes / 8,
 		IndexBytes:           l.MemoryBytes / 32,

@@ -102,14 +102,14 @@ func TestSharedMemoryGrowsWithTheMachineButOneRequestDoesNot(t *testing.T) {
 	}
 }
 
-func TestBuffersThatSlowClientsHoldFollowTheProcessors(t *testing.T) {
+func TestLargeBuffersOfConnectionsFollowTheProcessors(t *testing.T) {
 	for _, tt := range []struct {
 		limits       Limits
 		tls, copying int64
 	}{
-		{Limits{Processors: 2, MemoryBytes: 24 << 30}, 32 * mib, 32 * mib},
-		{Limits{Processors: 32, MemoryBytes: 256 << 30}, 512 * mib, 512 * mib},
-		{Limits{Processors: 32, MemoryBytes: 512 * mib}, 32 * mib, 4 * mib},
+		{Limits{Processors: 2, MemoryBytes: 24 << 30}, 8 * mib, 8 * mib},
+		{Limits{Processors: 32, MemoryBytes: 256 << 30}, 128 * mib, 128 * mib},
+		{Limits{Processors: 32, MemoryBytes: 512 * mib}, 8 * mib, 4 * mib},
 	} {
 		if b := tt.limits.Budget(); b.TLSBufferBytes != tt.tls || b.CopyBufferBytes != tt.copying {
 			t.Errorf("%+v gets %d bytes for TLS and %d for copies", tt.limits, b.TLSBufferBytes, b.CopyBufferBytes)

@@ -10,8 +10,8 @@ import (
 const (
 	// bufferBytes is the size of the read-ahead and write buffers. It holds eight records.
 	bufferBytes = 8 * (recordBytes + 64)
-	// minBuffers may be in use with any memory limit. They take 32 MiB.
-	minBuffers = 256
+	// minBuffers may be in use with any memory limit. They take 8 MiB.
+	minBuffers = 64
 )
 
 type buffer [bufferBytes]byte
