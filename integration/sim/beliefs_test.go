@@ -138,6 +138,9 @@ func (r *pairRun) deleteFirstRecords() {
 	r.wait(2 * fetchWait)
 }
 
+// belief says whether a broker takes itself for the leader, and whether its clock or its retention is wrong.
+type belief struct{ leads, isWrong bool }
+
 // checkStarts is invariant 1 for the beginning of the log: no replica takes an offset for decided
 // below which records are neither deleted nor expired. The exception is a leader that frees its volume
 // by a wrong clock or config.
@@ -146,7 +149,7 @@ func (r *pairRun) checkStarts() {
 	for _, n := range r.brokers() {
 		log := r.check.log(n.id, t, 0)
 		if log == nil {
-			delete(r.ledAtLastCheck, n.id)
+			delete(r.atLastCheck, n.id)
 			continue
 		}
 		start, pending := log.StartControl().Decided()
@@ -154,12 +157,14 @@ func (r *pairRun) checkStarts() {
 			continue
 		}
 		replica, ok := n.running().repl.Partition(t.ID, 0)
-		leads := ok && replica.TierState().Leads
-		// No check runs during an interruption, in which a leader can both raise its start and step down.
-		hasLed := leads || r.ledAtLastCheck[n.id]
-		r.ledAtLastCheck[n.id] = leads
-		believesWrongly := n.skew.Load() > 0 || log.Config().RetentionMs < pairRetention.Milliseconds()
-		if hasLed && believesWrongly && log.Dir().SpaceStatus().Short {
+		now := belief{
+			leads:   ok && replica.TierState().Leads,
+			isWrong: n.skew.Load() > 0 || log.Config().RetentionMs < pairRetention.Milliseconds(),
+		}
+		// Between two checks, a leader can raise its start, step down and learn the new config.
+		before := r.atLastCheck[n.id]
+		r.atLastCheck[n.id] = now
+		if (now.leads || before.leads) && (now.isWrong || before.isWrong) && log.Dir().SpaceStatus().Short {
 			r.deletedTo = max(r.deletedTo, start)
 		}
 		if start > r.deletedTo {

@@ -113,8 +113,8 @@ type pairRun struct {
 	destroyed map[string]bool
 	// deletedTo is the offset below which the records are not wanted.
 	deletedTo int64
-	// ledAtLastCheck says which brokers led at the last call of checkStarts.
-	ledAtLastCheck map[protocol.NodeID]bool
+	// atLastCheck has what each broker took to be true at the last call of checkStarts.
+	atLastCheck map[protocol.NodeID]belief
 	// changedOffsets are the offsets that changed digits have produced in each node's checkpoints.
 	changedOffsets map[protocol.NodeID][]string
 }
@@ -127,7 +127,7 @@ func newPairRun(d *driver, p pair) *pairRun {
 	return &pairRun{
 		script: s, pair: p, tp: protocol.TopicPartition{Topic: s.topic},
 		inFlight: map[string]*flight{}, destroyed: map[string]bool{}, changedOffsets: map[protocol.NodeID][]string{},
-		ledAtLastCheck: map[protocol.NodeID]bool{},
+		atLastCheck: map[protocol.NodeID]belief{},
 	}
 }
 
