@@ -104,8 +104,10 @@ func (c *Conn) dispatch(ctx context.Context, cancel context.CancelFunc, f *frame
 	} else {
 		c.history.followers = 0
 	}
+	// Neither the frame nor the decoded request is kept during a slow write.
+	c.release(f)
 	if c.server.cfg.Throttle == nil {
-		return c.answer(ctx, cancel, &p) // The request is not kept during a slow write.
+		return c.answer(ctx, cancel, &p)
 	}
 	if err := c.answer(ctx, cancel, &p); err != nil {
 		return err

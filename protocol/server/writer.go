@@ -228,12 +228,16 @@ func (c *Conn) writeHeld() error {
 // writeParts writes the responses that are held, and the parts of the last response. It does not set
 // TCP_CORK, which costs more CPU time than the small packets between the regions do.
 func (c *Conn) writeParts(ctx context.Context, parts []Part) error {
-	buf := c.takeHeld()
-	defer putBuffer(buf)
-	head := *buf
-	g := newGather(ctx, c, head, parts)
+	head := c.takeHeld()
+	g := newGather(ctx, c, *head, parts)
 	defer g.done()
-	if err := g.add(head); err != nil {
+	err := g.add(*head)
+	if len(*head) < copyBelow { // The gather has a copy, and the rest of the response may take long.
+		putBuffer(head)
+	} else {
+		defer putBuffer(head)
+	}
+	if err != nil {
 		return err
 	}
 	for i := range parts {
