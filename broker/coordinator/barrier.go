@@ -110,7 +110,9 @@ func (s *shard) prove(ctx context.Context) {
 	}
 	round := &proofRound{held: b.held}
 	if slices.ContainsFunc(b.held, func(h heldReply) bool { return !s.tail.proves(h) }) {
-		round.asksFollowers = s.cfg.AskFollowers != nil && !b.needsBarrier
+		// A follower outside the ISR cannot confirm anything.
+		registration := s.registration.Load()
+		round.asksFollowers = s.cfg.AskFollowers != nil && !b.needsBarrier && len(registration.ISR) == len(registration.Replicas)
 		if !round.asksFollowers {
 			round.refused = s.maybeAppendBarrier()
 		}
@@ -204,12 +206,14 @@ func (s *shard) awaitProof(ctx context.Context, round *proofRound) (confirmed bo
 	defer cancel()
 	var committing sync.WaitGroup
 	committed := false
-	committing.Go(func() {
-		committed = awaitTail(ctx, deadline) == nil
-		if committed {
-			cancel()
-		}
-	})
+	if round.refused == nil {
+		committing.Go(func() {
+			committed = awaitTail(ctx, deadline) == nil
+			if committed {
+				cancel()
+			}
+		})
+	}
 	err = confirmer.ConfirmLeader(ctx, s.epoch)
 	if err == nil || errors.Is(err, protocol.ErrNotLeaderForPartition) {
 		cancel()

@@ -5,6 +5,7 @@ package groups
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -22,6 +23,8 @@ import (
 const (
 	scrapedGroups  = 300
 	commitInterval = 5 * time.Second
+	// warmUpScrapes let Kafka's JVM compile the path of OffsetFetch.
+	warmUpScrapes = 50
 	// survivor coordinates all groups, and is the only broker that stays.
 	survivor = 3
 )
@@ -42,20 +45,16 @@ func TestAllGroupsCanBeScrapedWhileTwoBrokersAreLost(t *testing.T) {
 				for i, group := range groups {
 					committing.Go(func() { keepCommitting(ctx, w, group, commitInterval*time.Duration(i)/scrapedGroups) })
 				}
-				for range 5 {
-					scrape(w, "healthy", groups)
-				}
+				scrapeRepeatedly(w, "healthy", groups, warmUpScrapes)
 				w.Node(1).Stop()
 				w.Node(2).Signal(signal)
 				defer w.Node(2).Kill()
 				time.Sleep(2 * time.Second) // The groups commit meanwhile, and a frozen follower replicates none of it.
-				scrape(w, "just after the loss", groups)
+				scrapeRepeatedly(w, "just after the loss", groups, 1)
 				// A frozen broker's session expires meanwhile. Some partitions lose their leader, so no ISR can be awaited for the topic.
 				time.Sleep(15 * time.Second)
-				for range 3 {
-					if served := scrape(w, "in the outage", groups); kind == harness.Klamm && served != scrapedGroups {
-						t.Errorf("only %d groups are served", served)
-					}
+				if served := scrapeRepeatedly(w, "in the outage", groups, 15); kind == harness.Klamm && served != scrapedGroups {
+					t.Errorf("only %d groups are served", served)
 				}
 			})
 		}
@@ -84,13 +83,28 @@ func keepCommitting(ctx context.Context, w *harness.World, group string, pause t
 	}
 }
 
+// scrapeRepeatedly logs the times of some scrapes, and returns the fewest groups that one has served. It ends early
+// after a minute.
+func scrapeRepeatedly(w *harness.World, when string, groups []string, times int) (served int) {
+	var took []time.Duration
+	served = len(groups)
+	for first := time.Now(); len(took) < times && time.Since(first) < time.Minute; {
+		began := time.Now()
+		served = min(served, scrape(w, groups))
+		took = append(took, time.Since(began).Round(time.Millisecond))
+	}
+	slices.Sort(took)
+	w.T.Logf("%s: %d of %d groups in %v (%v to %v)", when, served, len(groups), took[len(took)/2], took[0], took[len(took)-1])
+	return served
+}
+
 // scrape reads one group after the other, as an exporter does, and returns how many were served within a minute.
-func scrape(w *harness.World, when string, groups []string) (served int) {
+func scrape(w *harness.World, groups []string) (served int) {
 	conn, err := rawconn.Dial(w.T, w.Node(survivor).Address, w.Patience)
 	check.NoError(w.T, err)
 	defer conn.Close()
-	began, asked := time.Now(), 0
-	for ; asked < len(groups) && time.Since(began) < time.Minute; asked++ {
+	began := time.Now()
+	for asked := 0; asked < len(groups) && time.Since(began) < time.Minute; asked++ {
 		fetch := requests.OffsetFetch(groups[asked], "t", [16]byte{}, 0)
 		fetch.Version = 8
 		check.NoError(w.T, conn.Send(fetch))
@@ -100,6 +114,5 @@ func scrape(w *harness.World, when string, groups []string) (served int) {
 			served++
 		}
 	}
-	w.T.Logf("%s: %d of %d groups in %v", when, served, asked, time.Since(began).Round(time.Millisecond))
 	return served
 }
