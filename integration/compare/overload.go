@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -53,7 +54,7 @@ func (s *suite) overloadGroup() caseGroup {
 			name: "3,000 logins with GOMAXPROCS=64", setup: &largeHost, run: s.patientLogins, duration: 30 * time.Second,
 			measures: []measure{loginCount, fencings, longestWait, nodeWait},
 		},
-		{name: "1,000 slow consumers", setup: &setup{nodes: 1, tls: true}, tls: true, run: slowConsumers, duration: 20 * time.Second, measures: []measure{memoryGrowth}},
+		{name: "1,000 slow consumers", setup: &setup{nodes: 1, tls: true}, tls: true, run: rssAtRest{}.slowConsumers, duration: 20 * time.Second, measures: []measure{memoryGrowth}},
 	}}
 }
 
@@ -195,7 +196,11 @@ func fiveTimesTheLoad(tg *target, duration time.Duration) ([]metric, error) {
 	return figures, errors.Join(err, remove())
 }
 
-func slowConsumers(tg *target, duration time.Duration) (_ []metric, err error) {
+// rssAtRest has each target's RSS before its first run. A server keeps the memory of a run for a while, so a later
+// run would seem to need little.
+type rssAtRest map[string]int64
+
+func (atRest rssAtRest) slowConsumers(tg *target, duration time.Duration) (_ []metric, err error) {
 	slow := crowd.SlowConsumers{Address: tg.boot[0], Partitions: 200, TLS: clientTLS, Consumers: 1000}
 	t, remove, err := makeTopic(tg, slow.Partitions, 1, suiteTimeout)
 	if err != nil {
@@ -206,7 +211,8 @@ func slowConsumers(tg *target, duration time.Duration) (_ []metric, err error) {
 	if err := writeToEachPartition(tg, t, clientTLS, make([]byte, 70_000)); err != nil {
 		return nil, err
 	}
-	before := tg.pids.rss()
+	before := cmp.Or(atRest[tg.name], tg.pids.rss())
+	atRest[tg.name] = before
 	ctx, cancel := context.WithCancel(context.Background())
 	var consumers sync.WaitGroup
 	defer consumers.Wait()
