@@ -55,6 +55,15 @@ func (l clientLoad) withUnreachableLeader(tg *target, duration time.Duration) ([
 	})
 }
 
+// withOneFollower chooses a broker other than the active controller, and returns a target on whose new topics that
+// broker only follows.
+func (tg *target) withOneFollower(controller int32) (follower int32, placed *target) {
+	follower, placed = controller%3+1, new(*tg)
+	leaders := []int32{controller, follower%3 + 1}
+	placed.replicasOf = func(p int32) []int32 { return []int32{leaders[p%2], leaders[1-p%2], follower} }
+	return follower, placed
+}
+
 // withSlowDisk measures partitions that the slow broker only follows.
 func (l clientLoad) withSlowDisk(tg *target, duration time.Duration) ([]metric, error) {
 	const batchBytes = 32 << 10
@@ -62,10 +71,8 @@ func (l clientLoad) withSlowDisk(tg *target, duration time.Duration) ([]metric, 
 	if err != nil {
 		return nil, err
 	}
-	victim, placed := controller%3+1, *tg
-	healthy := []int32{controller, victim%3 + 1}
-	placed.replicasOf = func(p int32) []int32 { return []int32{healthy[p%2], healthy[1-p%2], victim} }
-	t, remove, err := makeTopic(&placed, 1, 3, suiteTimeout)
+	victim, placed := tg.withOneFollower(controller)
+	t, remove, err := makeTopic(placed, 1, 3, suiteTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +81,7 @@ func (l clientLoad) withSlowDisk(tg *target, duration time.Duration) ([]metric, 
 		BatchBytes: batchBytes, Interval: time.Second * batchBytes / slowDiskLoad, Timeout: suiteTimeout,
 	}
 	exits := 0
-	figures, err := l.during(&placed, controller, func() error {
+	figures, err := l.during(placed, controller, func() error {
 		disk := tg.disks[victim-1]
 		if err := disk.Throttle(slowDiskRate, slowDiskDirtyBytes); err != nil {
 			return err
@@ -97,6 +104,14 @@ func (l clientLoad) withSlowDisk(tg *target, duration time.Duration) ([]metric, 
 
 // during sends records while a fault lasts, and then waits until no broker is evicted.
 func (l clientLoad) during(tg *target, survivor int32, fault func() error) ([]metric, error) {
+	delays, err := l.delaysDuring(tg, survivor, fault)
+	if err != nil {
+		return nil, err
+	}
+	return stallsOf(delays, l.rate), nil
+}
+
+func (l clientLoad) delaysDuring(tg *target, survivor int32, fault func() error) ([]time.Duration, error) {
 	t, err := l.open(tg)
 	if err != nil {
 		return nil, err
@@ -116,7 +131,7 @@ func (l clientLoad) during(tg *target, survivor int32, fault func() error) ([]me
 			return nil, err
 		}
 	}
-	return stallsOf(delays, l.rate), l.topics.remove(tg.name)
+	return delays, l.topics.remove(tg.name)
 }
 
 // stallsOf takes the delays of records at a fixed rate. A stall ends once no record has been late for stallLimit.

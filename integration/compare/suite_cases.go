@@ -86,6 +86,7 @@ func (s *suite) groups() []caseGroup {
 		}},
 		s.overloadGroup(),
 		s.sickGroup(java),
+		s.zoneGroup(java),
 		s.distanceGroup(),
 		{name: "floor", cases: []suiteCase{
 			producing("Produce, 16 KiB batches", one, 16<<10, false, throughput, byteCost).withFloor(),
