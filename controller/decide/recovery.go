@@ -123,6 +123,9 @@ func (c candidates) hasUncommittedDamage(damaged candidate) bool {
 }
 
 // contested reports whether the election of best may truncate committed records on another replica.
+//
+// Each broker reports only the last two epochs of its log. If those do not show whether records would be overwritten,
+// the controller elects the complete replica, unless the other's high watermark is beyond that replica's log end.
 func (c candidates) contested(best candidate) bool {
 	return slices.ContainsFunc(c.reported, func(other candidate) bool {
 		if other.Rank < best.Rank {

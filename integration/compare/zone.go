@@ -13,7 +13,12 @@ const (
 	zoneBacklogPartitions          = 12
 )
 
-var catchUpTime = measure{metric: "catch-up s", label: "until all replicas are in sync, s"}
+var (
+	// As in an outage, the delays count although a server falls behind, because they are the result.
+	catchUpMedian = measure{metric: endToEndMedian.metric, label: endToEndMedian.label}
+	catchUpP99    = measure{metric: endToEnd.metric, label: endToEnd.label}
+	catchUpTime   = measure{metric: "catch-up s", label: "until all replicas are in sync, s"}
+)
 
 // zoneGroup has a broker that stands for a zone: it returns with a backlog, and has a narrow link to the leaders.
 func (s *suite) zoneGroup(d *driver) caseGroup {
@@ -24,7 +29,7 @@ func (s *suite) zoneGroup(d *driver) caseGroup {
 	load := clientLoad{driver: d, topics: g.topics, producers: 1, rate: modestRate}
 	g.outages, g.cases = true, []suiteCase{{
 		name: "A zone returns with a backlog", setup: on, run: load.whileAZoneReturns,
-		measures: []measure{endToEndMedian, endToEnd, catchUpTime},
+		measures: []measure{catchUpMedian, catchUpP99, catchUpTime},
 	}}
 	return g
 }
