@@ -3,8 +3,6 @@ package fetch
 import (
 	"context"
 	"errors"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -133,13 +131,6 @@ type scratch struct {
 	waiter *replica.Waiter // nil until a fetch parks
 }
 
-// spareItems has the empty items of full fetches that have responded. Those items would be most of the garbage of a
-// consumer without a session.
-var spareItems sync.Pool
-
-// maxPooledItems keeps a rare large fetch out of spareItems.
-const maxPooledItems = 1024
-
 // fetchItem is one partition of a fetch, in the order of reading.
 type fetchItem struct {
 	key       fetchKey
@@ -249,10 +240,7 @@ func (run *fetchRun) addPartitions(body *kmsg.FetchRequest) {
 	for i := range body.Topics {
 		n += len(body.Topics[i].Partitions)
 	}
-	if spare, ok := spareItems.Get().(*[]fetchItem); ok {
-		run.items = *spare
-	}
-	run.items = slices.Grow(run.items, n)
+	run.items = takeItems(n)
 	var seen map[fetchKey]int
 	if n > FewPartitions {
 		seen = make(map[fetchKey]int, n)
@@ -469,10 +457,9 @@ func (run *fetchRun) respond() server.Answer {
 	parts := run.encode(session)
 	if run.session != nil {
 		run.session.recycle(&run.scratch)
-	} else if spare := run.items[:0]; cap(spare) <= maxPooledItems {
-		clear(run.items)
+	} else {
+		returnItems(run.items)
 		run.items = nil
-		spareItems.Put(&spare)
 	}
 	return server.Answer{Parts: parts}
 }
