@@ -52,11 +52,11 @@ func (v *viewer) withoutDeniedLinks(r *http.Request, document []byte) []byte {
 	deniesOnTopic := v.topicDenials(r, links)
 	kept := make([]byte, 0, len(document))
 	for _, link := range links {
-		whole, path, attributes, content := link[0], string(link[1]), string(link[3]), link[4]
+		whole, path, attributes, content := link[0], link[1], string(link[3]), link[4]
 		before, after, _ := bytes.Cut(document, whole)
 		kept, document = append(kept, before...), after
-		_, isAction := actions[path]
-		isDenied := v.lacks(pages[path].rights) || (isAction && isReadOnly) || deniesOnTopic(topicOf(link))
+		_, isAction := actions[string(path)]
+		isDenied := v.lacks(pages[string(path)].rights) || (isAction && isReadOnly) || deniesOnTopic(topicOf(link))
 		if !isDenied {
 			kept = append(kept, whole...)
 		} else if strings.Contains(attributes, nameMark) {
