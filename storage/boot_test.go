@@ -163,8 +163,8 @@ func TestCheckpointsNameTheLogsSoonAfterTheyChange(t *testing.T) {
 	}{
 		"a new log that is removed by hand": {func(r *testReplica) error { return settle(createLog(r, 0)) }, remove, "map[new-0:0]"},
 		"the same beside steady creations":  {createLogsSteadily, remove, "map[new-0:0]"},
-		"a deleted log":                     {func(r *testReplica) error { return settle(r.store.Delete(tp("t", 0))) }, nil, "map[]"},
-		"a log that is set aside":           {func(r *testReplica) error { return settle(r.store.SetAside(tp("t", 0))) }, nil, "map[]"},
+		"a deleted log":                     {func(r *testReplica) error { return r.store.Delete(tp("t", 0)) }, nil, "map[]"},
+		"a log that is set aside":           {func(r *testReplica) error { return r.store.SetAside(tp("t", 0)) }, nil, "map[]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := fullReplica(t)
@@ -204,25 +204,41 @@ func createLogsSteadily(r *testReplica) (err error) {
 	return err
 }
 
-func TestEmptyLogThatTheStoreHasRetiredJustBeforeAKillIsNotMissing(t *testing.T) {
-	for name, retire := range map[string]func(*Store, protocol.TopicPartition) error{
-		"deleted":   func(s *Store, tp protocol.TopicPartition) error { return s.Delete(tp) },
-		"set aside": (*Store).SetAside,
+func TestKillWhileTheStoreRemovesALogLeavesNoLoss(t *testing.T) {
+	for name, remove := range map[string]func(*Store, ...protocol.TopicPartition) error{
+		"deleted":   (*Store).Delete,
+		"set aside": (*Store).SetAsideAll,
 	} {
-		r := emptyReplica(t)
-		check(t, r.owner.SaveBoot(Boot{"b", 1}))
-		check(t, r.store.checkpointNames(r.owner))
-		check(t, retire(r.store, tp("t", 0)))
-		r.open(r.mem.Kill())
-		record, _ := bootfile.Read(r.mem, "/d")
-		expectEqual(t, "the missing logs after one was "+name, len(record.Missing), 0)
+		for allowedOps, wasKilled := 0, true; wasKilled; allowedOps++ {
+			r := fullReplica(t)
+			check(t, errors.Join(createLog(r, 0), r.owner.SaveBoot(Boot{"b", 1}), r.FlushAll()))
+			check(t, errors.Join(r.store.checkpointRecoveryPoints(r.owner), r.owner.raiseHighWatermark(tp("t", 0), 30)))
+			ops := 0
+			r.mem.SetHook(func(vfs.Op) error {
+				if ops++; ops > allowedOps {
+					return syscall.EIO
+				}
+				return nil
+			})
+			_ = remove(r.store, tp("t", 0), tp("new", 0)) // A killed process returns nothing.
+			wasKilled = ops > allowedOps
+			r.open(r.mem.Kill())
+			record, _ := bootfile.Read(r.mem, "/d")
+			step := fmt.Sprintf("logs that are %s, after %d operations", name, allowedOps)
+			expectEqual(t, "the missing "+step, len(record.Missing), 0)
+			expectEqual(t, "the short "+step, len(r.store.ShortLogs()), 0)
+			if r.Log != nil {
+				expectEqual(t, "the end of the remaining "+step, r.LEO(), 30)
+			}
+			expectEqual(t, "a finished removal has left "+step, !wasKilled && r.Log != nil, false)
+		}
 	}
 }
 
 func TestEmptyLogIsMissingAfterAKillUntilItIsPutBack(t *testing.T) {
 	r := emptyReplica(t)
 	check(t, r.owner.SaveBoot(Boot{"b", 1}))
-	check(t, r.store.checkpointNames(r.owner))
+	check(t, r.store.checkpointRecoveryPoints(r.owner))
 	for _, step := range []struct {
 		from, to  string
 		isMissing bool

@@ -19,13 +19,12 @@ type nameLocks struct {
 	held map[protocol.TopicPartition]chan struct{}
 }
 
-func (n *nameLocks) lock(tp protocol.TopicPartition) {
-	tp.Topic = strings.ToLower(tp.Topic)
+// lock takes all names at once, so that callers with several names cannot deadlock.
+func (n *nameLocks) lock(tps ...protocol.TopicPartition) {
 	n.all.RLock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for n.held[tp] != nil {
-		unlocked := n.held[tp]
+	for unlocked := n.firstHeldLocked(tps); unlocked != nil; unlocked = n.firstHeldLocked(tps) {
 		n.mu.Unlock()
 		<-unlocked
 		n.mu.Lock()
@@ -33,14 +32,35 @@ func (n *nameLocks) lock(tp protocol.TopicPartition) {
 	if n.held == nil {
 		n.held = map[protocol.TopicPartition]chan struct{}{}
 	}
-	n.held[tp] = make(chan struct{})
+	for _, tp := range tps {
+		n.held[lockName(tp)] = make(chan struct{})
+	}
 }
 
-func (n *nameLocks) unlock(tp protocol.TopicPartition) {
-	tp.Topic = strings.ToLower(tp.Topic)
+// firstHeldLocked returns the channel of the first name that is locked, or nil.
+func (n *nameLocks) firstHeldLocked(tps []protocol.TopicPartition) chan struct{} {
+	for _, tp := range tps {
+		if unlocked := n.held[lockName(tp)]; unlocked != nil {
+			return unlocked
+		}
+	}
+	return nil
+}
+
+func (n *nameLocks) unlock(tps ...protocol.TopicPartition) {
 	defer n.all.RUnlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	close(n.held[tp])
-	delete(n.held, tp)
+	for _, tp := range tps {
+		// Two of the partitions may share a name.
+		if unlocked := n.held[lockName(tp)]; unlocked != nil {
+			close(unlocked)
+			delete(n.held, lockName(tp))
+		}
+	}
+}
+
+func lockName(tp protocol.TopicPartition) protocol.TopicPartition {
+	tp.Topic = strings.ToLower(tp.Topic)
+	return tp
 }

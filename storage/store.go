@@ -14,7 +14,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/klamm/klamm/internal/base/saturate"
 	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/filecache"
 	"github.com/klamm/klamm/protocol"
@@ -144,8 +143,8 @@ type Store struct {
 	// wake tells runDeletions that a removal may be due earlier. Size 1 is enough, because
 	// runDeletions checks all deleted logs each time.
 	wake chan struct{}
-	// logsChanged tells Run that a log was created or removed. Size 1 is enough, because one checkpoint serves all.
-	logsChanged chan struct{}
+	// logAdded tells Run that the checkpoints lack the name of a log. Size 1 is enough, because one checkpoint serves all.
+	logAdded chan struct{}
 	// flushers has an entry for each directory, and never changes.
 	flushers map[*Dir]flusher
 	// retainNow requests a retention pass. Size 1 is enough, because one pass serves all requests.
@@ -325,7 +324,7 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 	if s.logCounts != nil {
 		s.logCounts[dir]++
 	}
-	wait.Signal(s.logsChanged)
+	wait.Signal(s.logAdded)
 	return l, nil
 }
 
@@ -357,131 +356,6 @@ func (s *Store) newLog(d *Dir, tp protocol.TopicPartition, name string, topicID 
 	}
 	d.Fail(err)
 	return nil, err
-}
-
-// Delete removes logs from the store. It gives their directories -delete names, which are not
-// opened at a start, and Run removes the directories after a delay. Topics with the same names can
-// be created at once.
-func (s *Store) Delete(tps ...protocol.TopicPartition) error {
-	var errs []error
-	renamed := map[*Dir]bool{}
-	for _, tp := range tps {
-		errs = append(errs, s.delete(tp, renamed))
-	}
-	for d := range renamed {
-		errs = append(errs, d.syncNames())
-	}
-	s.signal()
-	wait.Signal(s.logsChanged)
-	return errors.Join(errs...)
-}
-
-// delete renames a partition's logs for their deletion. It adds the log directories that must be
-// synced to the renamed set.
-func (s *Store) delete(tp protocol.TopicPartition, renamed map[*Dir]bool) error {
-	s.changing.lock(tp)
-	defer s.changing.unlock(tp)
-	var errs []error
-	l, future := s.take(tp)
-	if found, err := s.retireUnopened(tp, deleteDirSuffix); found {
-		errs = append(errs, err)
-	} else if l == nil {
-		errs = append(errs, fmt.Errorf("delete log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition))
-	}
-	for _, l := range []*Log{l, future} {
-		if l == nil || l.owner.Err() != nil {
-			continue // a log in an offline directory is set aside when the directory is back
-		}
-		path, err := l.retire(tp, deleteDirSuffix)
-		if isFull(err) { // there is no room for the longer name
-			renamed[l.owner], errs = true, append(errs, s.fs.RemoveAll(l.Path()))
-			continue
-		}
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		renamed[l.owner] = true
-		s.deleteLater(l.owner, path, l.Config(), nil)
-	}
-	return errors.Join(errs...)
-}
-
-// take removes a partition's log and its future replica from the store's maps, and returns them.
-func (s *Store) take(tp protocol.TopicPartition) (l, future *Log) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	l, future = s.logs[tp], s.futures[tp]
-	delete(s.logs, tp)
-	delete(s.futures, tp)
-	s.logCounts = nil
-	return l, future
-}
-
-// SetAside renames a log that does not belong on this broker to a -stray directory, so that an
-// operator can inspect it. The store never removes that directory.
-func (s *Store) SetAside(tp protocol.TopicPartition) error {
-	s.changing.lock(tp)
-	defer s.changing.unlock(tp)
-	l, future := s.take(tp)
-	found, err := s.retireUnopened(tp, strayDirSuffix)
-	if l == nil && future == nil && !found {
-		return fmt.Errorf("rename stray log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition)
-	}
-	errs := []error{err}
-	for _, l := range []*Log{l, future} {
-		if l != nil {
-			errs = append(errs, s.setAside(l, tp))
-		}
-	}
-	wait.Signal(s.logsChanged)
-	return errors.Join(errs...)
-}
-
-func (s *Store) setAside(l *Log, tp protocol.TopicPartition) error {
-	d := l.owner
-	if d.Err() != nil {
-		// Earlier writes, such as the mark of a cancelled move, may have failed. A start with that directory decides again.
-		l.abandon()
-		return nil
-	}
-	path, err := l.retire(tp, strayDirSuffix)
-	if err == nil {
-		err = d.syncNames()
-	}
-	if isFull(err) {
-		return err // Create finds the directory, and refuses to replace it
-	}
-	if err != nil {
-		return s.dirFailed(d, err)
-	}
-	s.log.Warn().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", path).
-		Msg("log is not a replica of this broker, renamed it to a stray directory")
-	return nil
-}
-
-// retire closes a log and renames its directory. The caller must sync the parent directory.
-func (l *Log) retire(tp protocol.TopicPartition, suffix string) (string, error) {
-	l.syncing.Lock()
-	defer l.syncing.Unlock()
-	l.abandon()
-	path := filepath.Join(filepath.Dir(l.path), retiredDirName(tp, protocol.NewUUID(), suffix))
-	if err := l.fs.Rename(l.path, path); err != nil {
-		return "", l.writeFailed(fmt.Errorf("rename %s to %s: %w", l.path, path, err))
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.path = path
-	return path, nil
-}
-
-// deleteLater schedules the removal of a directory that this process or an earlier one has given a
-// -delete name. If a log is passed, it stays open until the removal.
-func (s *Store) deleteLater(d *Dir, path string, cfg LogConfig, open *Log) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := s.cfg.Now()
-	s.deleted = append(s.deleted, deletion{d, path, now, now.Add(saturate.Millis(cfg.DeleteDelayMs)), open})
 }
 
 // collect returns the offsets of an iterator as a map, or nil for a nil iterator. The iterator

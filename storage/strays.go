@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/internal/logfile/segment"
 	"github.com/klamm/klamm/internal/logfile/sidefile"
 	"github.com/klamm/klamm/protocol"
@@ -132,6 +133,7 @@ func (s *Store) RestoreStray(tp protocol.TopicPartition, stray Stray) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.logs[tp], s.logCounts = l, nil
+	wait.Signal(s.logAdded)
 	s.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", stray.Path).Int64("end", l.LEO()).
 		Msg("restored a stray log, because its partition is assigned to this broker again")
 	return nil

@@ -144,16 +144,16 @@ func (s *diskStore) Delete(tps ...protocol.TopicPartition) error { return s.logs
 
 func (s *diskStore) SetAside(keep func(tp protocol.TopicPartition, topicID protocol.UUID) bool) error {
 	defer s.forgetStrays()
-	var errs []error
+	var rejected []protocol.TopicPartition
 	for tp, log := range s.logs.Logs() {
 		if !keep(tp, log.TopicID()) {
-			errs = append(errs, s.logs.SetAside(tp))
+			rejected = append(rejected, tp)
 		}
 	}
 	for tp, log := range s.logs.Futures() {
 		if _, ok := s.logs.Get(tp); !ok && !keep(tp, log.TopicID()) {
-			errs = append(errs, s.logs.SetAside(tp))
+			rejected = append(rejected, tp)
 		}
 	}
-	return errors.Join(errs...)
+	return s.logs.SetAsideAll(rejected...)
 }
