@@ -72,7 +72,7 @@ func (d *Decoder) Decode(ctx context.Context, r *admin.Record) error {
 
 // storedPart is the key or the value of a record, with the fields that its decoding sets.
 type storedPart struct {
-	name      string
+	isKey     bool
 	data      []byte
 	frame     frame
 	isFramed  bool
@@ -81,11 +81,18 @@ type storedPart struct {
 }
 
 func partsOf(r *admin.Record) (key, value storedPart) {
-	key = storedPart{name: "key", data: r.Key, decoded: &r.DecodedKey, described: &r.KeySchema}
-	value = storedPart{name: "value", data: r.Value, decoded: &r.DecodedValue, described: &r.ValueSchema}
+	key = storedPart{isKey: true, data: r.Key, decoded: &r.DecodedKey, described: &r.KeySchema}
+	value = storedPart{data: r.Value, decoded: &r.DecodedValue, described: &r.ValueSchema}
 	key.frame, key.isFramed = frameOf(r.Key, keyHeader, r.Headers)
 	value.frame, value.isFramed = frameOf(r.Value, valueHeader, r.Headers)
 	return key, value
+}
+
+func (p storedPart) name() string {
+	if p.isKey {
+		return "key"
+	}
+	return "value"
 }
 
 // decodePart prefers a type of a local file to the registry. It fails only if the registry does.
@@ -110,11 +117,11 @@ func (d *Decoder) decodePart(ctx context.Context, r *admin.Record, p storedPart,
 	switch {
 	case local != nil:
 		*p.described, source = s.describe(f), "the .proto file"
-	case f.mayBeNumber() && p.name == "value": // A key stays in doubt, because an erasure must not miss it.
+	case f.mayBeNumber() && !p.isKey: // A key stays in doubt, because an erasure must not miss it.
 		*p.described = &admin.Schema{Encoding: admin.NotEncoded}
 	}
 	*p.decoded = nil
-	r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with %s: %s", r.DecodeError, p.name, source, clip(err)), "; ")
+	r.DecodeError = strings.TrimPrefix(fmt.Sprintf("%s; %s with %s: %s", r.DecodeError, p.name(), source, clip(err)), "; ")
 	return nil
 }
 
@@ -130,7 +137,7 @@ func (p storedPart) identify() *admin.Schema {
 		return nil
 	case f.header == nil && f.schema.id > maxLikelyID:
 		return &admin.Schema{Encoding: admin.NotEncoded}
-	case f.mayBeNumber() && p.name == "key":
+	case f.mayBeNumber() && p.isKey:
 		// Keys are often large numbers. Values rarely are, so a search must not pass over a value of that size.
 		return &admin.Schema{ID: f.schema.String(), Encoding: admin.MaybeEncoded}
 	}

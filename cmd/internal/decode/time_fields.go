@@ -38,8 +38,8 @@ func (t timeFields) add(name string, unit time.Duration) {
 func timeUnitOf(v *jsontree.Value) time.Duration {
 	for _, annotation := range []string{"logicalType", "connect.name", "title"} {
 		name := v.MemberText(annotation)
-		if strings.Contains(name, "timestamp") && timeNotationOf(name).unit != 0 {
-			return timeNotationOf(name).unit
+		if unit := timeNotationOf(name).unit; unit != 0 && strings.Contains(name, "timestamp") {
+			return unit
 		}
 		switch name {
 		case "org.apache.kafka.connect.data.Date", "io.debezium.time.Date":

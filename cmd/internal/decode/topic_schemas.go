@@ -67,9 +67,8 @@ func (d *Decoder) EncodeRecord(ctx context.Context, r *admin.Record, key, value 
 
 // PlainParts reports whether a record's key and its value are data without a schema's ID. Null is not data.
 func PlainParts(r *admin.Record) (key, value bool) {
-	_, keyIsFramed := frameOf(r.Key, keyHeader, r.Headers)
-	_, valueIsFramed := frameOf(r.Value, valueHeader, r.Headers)
-	return r.Key != nil && !keyIsFramed, r.Value != nil && !valueIsFramed
+	keyPart, valuePart := partsOf(r)
+	return r.Key != nil && !keyPart.isFramed, r.Value != nil && !valuePart.isFramed
 }
 
 // Tombstone returns the record that erases a record's key. Of the headers, it keeps only the ID of the key's
