@@ -52,9 +52,7 @@ func distantSettings(port int) []string {
 
 // distanceGroup measures the throughput first, because the other cases restart a node, and a new JVM is slow.
 func (s *suite) distanceGroup() caseGroup {
-	on := &setup{nodes: 3, distant: true, warmup: s.warmup / 4}
-	standIn := producing("", on, 16<<10, false) // it runs before any round trip is set
-	on.standIn = &standIn
+	on := withStandIn(&setup{nodes: 3, distant: true, warmup: s.warmup / 4}, false) // the load runs before any round trip is set
 
 	// The producers keep 40 MiB in flight, so that replication is the limit. They need several
 	// connections, because Kafka handles one request of a connection at a time.
@@ -124,15 +122,22 @@ func restartFollower(tg *target, _ time.Duration) ([]metric, error) {
 	return figures, errors.Join(err, stopWrites(), c.deleteTopics(t.name))
 }
 
+func startAndAwaitUnfencing(tg *target, c *conn, t *topic, broker int32) error {
+	if err := tg.command("start-node", fmt.Sprint(broker)).run(nil); err != nil {
+		return err
+	}
+	isUnfenced := func(m *kmsg.MetadataResponse) bool { return brokerAddrs(m)[broker] != "" }
+	if err := c.awaitMetadata(t, suiteTimeout, isUnfenced); err != nil {
+		return fmt.Errorf("wait until broker %d is unfenced: %w", broker, err)
+	}
+	return nil
+}
+
 // measureJoin starts a stopped follower, and measures the time until it is in the ISR.
 func measureJoin(tg *target, c *conn, t *topic, follower int32) ([]metric, error) {
-	isUnfenced := func(m *kmsg.MetadataResponse) bool { return brokerAddrs(m)[follower] != "" }
 	started := time.Now()
-	if err := tg.command("start-node", fmt.Sprint(follower)).run(nil); err != nil {
+	if err := startAndAwaitUnfencing(tg, c, t, follower); err != nil {
 		return nil, err
-	}
-	if err := c.awaitMetadata(t, suiteTimeout, isUnfenced); err != nil {
-		return nil, fmt.Errorf("wait until broker %d is unfenced: %w", follower, err)
 	}
 	unfenced := time.Now()
 	err := c.awaitMetadata(t, joinLimit, func(m *kmsg.MetadataResponse) bool { return allLed(m, 1, 2) == nil })

@@ -65,9 +65,7 @@ var (
 func (s *suite) groups() []caseGroup {
 	one := &setup{nodes: 1, tls: true, floor: true, suspend: true, warmup: s.warmup / 4}
 	three := &setup{nodes: 3, suspend: true, warmup: s.warmup}
-	failing := &setup{nodes: 3, warmup: s.warmup / 4}
-	standIn := producing("", failing, 16<<10, true)
-	failing.standIn = &standIn
+	failing := withStandIn(&setup{nodes: 3, warmup: s.warmup / 4}, true)
 	java, librdkafka := &driver{name: "Java", build: buildJava}, &driver{name: "librdkafka", build: buildLibrdkafka}
 	return []caseGroup{
 		clientRates(three, java),
@@ -163,6 +161,12 @@ func saturating(replication, batch int, idempotent bool) produceCase {
 	}}
 	p.batch, p.records = fullBatch(batch, 1<<10)
 	return p
+}
+
+// withStandIn gives a setup whose first case is an outage a load that warms it up.
+func withStandIn(on *setup, idempotent bool) *setup {
+	on.standIn = new(producing("", on, 16<<10, idempotent))
+	return on
 }
 
 func producing(name string, on *setup, batch int, idempotent bool, measures ...measure) suiteCase {

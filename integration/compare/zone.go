@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -22,9 +20,7 @@ var (
 
 // zoneGroup has a broker that stands for a zone: it returns with a backlog, and has a narrow link to the leaders.
 func (s *suite) zoneGroup(d *driver) caseGroup {
-	on := &setup{nodes: 3, gated: true, warmup: s.warmup / 4}
-	standIn := producing("", on, 16<<10, true)
-	on.standIn = &standIn
+	on := withStandIn(&setup{nodes: 3, gated: true, warmup: s.warmup / 4}, true)
 	g := clientGroup("zone", d)
 	load := clientLoad{driver: d, topics: g.topics, producers: 1, rate: modestRate}
 	g.outages, g.cases = true, []suiteCase{{
@@ -53,6 +49,11 @@ func (l clientLoad) whileAZoneReturns(tg *target, _ time.Duration) (_ []metric, 
 	if err := fallBehind(tg, zone, survivor, backlog); err != nil {
 		return nil, err
 	}
+	c, err := dial(survivor, suiteTimeout)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
 	link := newNarrowLink(zone, zoneLinkRate)
 	for _, g := range tg.gates {
 		g.narrow.Store(link)
@@ -61,7 +62,7 @@ func (l clientLoad) whileAZoneReturns(tg *target, _ time.Duration) (_ []metric, 
 	var starting, catchingUp time.Duration
 	delays, err := l.delaysDuring(placed, controller, func() error {
 		began := time.Now()
-		if err := startAndAwaitUnfencing(tg, zone, survivor, backlog); err != nil {
+		if err := startAndAwaitUnfencing(tg, c, backlog, zone); err != nil {
 			return err
 		}
 		starting = time.Since(began)
@@ -94,16 +95,4 @@ func fallBehind(tg *target, broker int32, survivor string, backlog *topic) error
 	batch, records := fullBatch(256<<10, 1<<10)
 	_, err := preload(backlog, batch, records, zoneBacklogBytes, suiteTimeout)
 	return err
-}
-
-func startAndAwaitUnfencing(tg *target, broker int32, survivor string, t *topic) error {
-	c, err := dial(survivor, suiteTimeout)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if err := tg.command("start-node", fmt.Sprint(broker)).run(nil); err != nil {
-		return err
-	}
-	return c.awaitMetadata(t, suiteTimeout, func(m *kmsg.MetadataResponse) bool { return brokerAddrs(m)[broker] != "" })
 }
