@@ -110,7 +110,7 @@ func (s *shard) prove(ctx context.Context) {
 	}
 	round := &proofRound{held: b.held}
 	if slices.ContainsFunc(b.held, func(h heldReply) bool { return !s.tail.proves(h) }) {
-		// A follower outside the ISR cannot confirm anything.
+		// A follower outside the ISR is probably down, and would only delay the proof.
 		registration := s.registration.Load()
 		round.asksFollowers = s.cfg.AskFollowers != nil && !b.needsBarrier && len(registration.ISR) == len(registration.Replicas)
 		if !round.asksFollowers {

@@ -301,6 +301,11 @@ func TestBarrierIsWrittenOnlyIfTheFollowersDoNotConfirm(t *testing.T) {
 		respond(true)
 		w.mustHave(third, "0")
 		w.mustEndAt(1)
+
+		// A question to the followers would block, so only a barrier can serve this call.
+		w.shrinkISR()
+		w.expect(get{"a"}, "0")
+		w.mustEndAt(2)
 	})
 }
 

@@ -40,7 +40,7 @@ type Config struct {
 	// Partition finds the replica on this broker.
 	Partition func(topicID protocol.UUID, partition int32) (Partition, bool)
 	// AskFollowers, if set, reports whether a partition's followers confirm its leader epoch. That proof
-	// is tried before a barrier.
+	// is tried before a barrier, if all replicas are in the ISR.
 	AskFollowers func(context.Context, *metadata.Partition) bool
 	// CommitTimeout is how long a decision may take to be committed before its
 	// caller is told to try again (offsets.commit.timeout.ms). Default 5 s.

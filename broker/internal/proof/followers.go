@@ -63,7 +63,7 @@ func (f *Followers) Run(ctx context.Context) error {
 
 // Confirm reports whether all followers of a partition have confirmed its leader epoch. False proves nothing.
 func (f *Followers) Confirm(ctx context.Context, p *metadata.Partition) bool {
-	if len(p.ISR) < len(p.Replicas) || f.isAnyPaused(p.Replicas) {
+	if f.isAnyPaused(p.Replicas) {
 		return false
 	}
 	results := make(chan followerResult, len(p.Replicas)) // no sender waits, even after this call has returned

@@ -40,17 +40,15 @@ func (f *follower) Request(ctx context.Context, req kmsg.Request) (kmsg.Response
 func TestAllFollowersMustKnowTheLeaderEpoch(t *testing.T) {
 	replicas := []protocol.NodeID{1, 2, 3}
 	for name, tt := range map[string]struct {
-		isr          []protocol.NodeID
 		code         protocol.Error
 		confirms     bool
 		wantRequests int32
 	}{
-		"all agree":      {replicas, protocol.None, true, 3},
-		"a newer epoch":  {replicas, protocol.ErrFencedLeaderEpoch, false, 3},
-		"no replica":     {replicas, protocol.ErrNotLeaderForPartition, false, 3},
-		"silent":         {replicas, protocol.ErrRequestTimedOut, false, 2},
-		"denied":         {replicas, protocol.ErrTopicAuthorizationFailed, false, 1},
-		"not in the ISR": {replicas[:2], protocol.None, false, 0},
+		"all agree":     {protocol.None, true, 3},
+		"a newer epoch": {protocol.ErrFencedLeaderEpoch, false, 3},
+		"no replica":    {protocol.ErrNotLeaderForPartition, false, 3},
+		"silent":        {protocol.ErrRequestTimedOut, false, 2},
+		"denied":        {protocol.ErrTopicAuthorizationFailed, false, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			brokers := map[protocol.NodeID]*follower{2: {}, 3: {code: tt.code}}
@@ -58,7 +56,7 @@ func TestAllFollowersMustKnowTheLeaderEpoch(t *testing.T) {
 			go func() { _ = f.Run(t.Context()) }()
 			for _, pause := range []time.Duration{0, 0, slowFollowerPause} {
 				time.Sleep(pause) // on the fake clock
-				if got := f.Confirm(t.Context(), &metadata.Partition{ID: 4, Leader: 1, LeaderEpoch: 5, Replicas: replicas, ISR: tt.isr}); got != tt.confirms {
+				if got := f.Confirm(t.Context(), &metadata.Partition{ID: 4, Leader: 1, LeaderEpoch: 5, Replicas: replicas}); got != tt.confirms {
 					t.Errorf("%s: confirmed is %v", name, got)
 				}
 			}
