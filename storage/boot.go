@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"sync"
 
 	"github.com/klamm/klamm/internal/logfile/bootfile"
 	"github.com/klamm/klamm/internal/logfile/durable"
@@ -107,12 +108,13 @@ func (s *Store) recordMissingLogs(d *Dir) error {
 	}
 	reached := map[protocol.TopicPartition]int64{}
 	d.raiseToCheckpoints(reached)
+	retired := sync.OnceValue(d.retiredPartitions)
 	for tp, offset := range reached {
 		if _, ok := s.Get(tp); ok || s.Unopened(tp) {
 			continue
 		}
-		// After a crash, a log's first records may be newer than the checkpoints.
-		if offset > 0 || !record.IsSynced {
+		// After a crash, a log's first records may be newer than the checkpoints, but so may its deletion.
+		if offset > 0 || (!record.IsSynced && !retired()[tp]) {
 			missing[tp.String()] = max(missing[tp.String()], offset)
 		}
 	}
@@ -125,6 +127,18 @@ func (s *Store) recordMissingLogs(d *Dir) error {
 		s.log.Warn().Err(err).Str("path", d.path).Msg("cannot record the missing logs; a crash during this start can hide their loss")
 	}
 	return err
+}
+
+// retiredPartitions returns the partitions of the logs that the store has deleted or set aside, and that are still there.
+func (d *Dir) retiredPartitions() map[protocol.TopicPartition]bool {
+	retired := map[protocol.TopicPartition]bool{}
+	entries, _ := d.fs.ReadDir(d.path) // Without the list, a missing log counts as a possible loss.
+	for _, e := range entries {
+		if tp, kind := parseDirName(e.Name); kind == dirDeleted || kind == dirStray {
+			retired[tp] = true
+		}
+	}
+	return retired
 }
 
 // MissingLogs returns the ShortLogs that have no log at all.

@@ -163,8 +163,8 @@ func TestCheckpointsNameTheLogsSoonAfterTheyChange(t *testing.T) {
 	}{
 		"a new log that is removed by hand": {func(r *testReplica) error { return settle(createLog(r, 0)) }, remove, "map[new-0:0]"},
 		"the same beside steady creations":  {createLogsSteadily, remove, "map[new-0:0]"},
-		"a deleted log":                     {func(r *testReplica) error { return r.store.Delete(tp("t", 0)) }, nil, "map[]"},
-		"a log that is set aside":           {func(r *testReplica) error { return r.store.SetAside(tp("t", 0)) }, nil, "map[]"},
+		"a deleted log":                     {func(r *testReplica) error { return settle(r.store.Delete(tp("t", 0))) }, nil, "map[]"},
+		"a log that is set aside":           {func(r *testReplica) error { return settle(r.store.SetAside(tp("t", 0))) }, nil, "map[]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := fullReplica(t)
@@ -204,41 +204,73 @@ func createLogsSteadily(r *testReplica) (err error) {
 	return err
 }
 
-func TestKillWhileTheStoreRemovesALogLeavesNoLoss(t *testing.T) {
-	for name, remove := range map[string]func(*Store, ...protocol.TopicPartition) error{
-		"deleted":   (*Store).Delete,
-		"set aside": (*Store).SetAsideAll,
+func TestEmptyLogThatTheStoreHasRetiredJustBeforeAKillIsNotMissing(t *testing.T) {
+	for name, retire := range map[string]func(*Store, protocol.TopicPartition) error{
+		"deleted": func(s *Store, tp protocol.TopicPartition) error { return s.Delete(tp) },
+		"set aside by an earlier release": func(s *Store, tp protocol.TopicPartition) error {
+			l, _ := s.take(tp)
+			return s.setAside(l, tp)
+		},
 	} {
-		for allowedOps, wasKilled := 0, true; wasKilled; allowedOps++ {
-			r := fullReplica(t)
-			check(t, errors.Join(createLog(r, 0), r.owner.SaveBoot(Boot{"b", 1}), r.FlushAll()))
-			check(t, errors.Join(r.store.checkpointRecoveryPoints(r.owner), r.owner.raiseHighWatermark(tp("t", 0), 30)))
-			ops := 0
-			r.mem.SetHook(func(vfs.Op) error {
-				if ops++; ops > allowedOps {
-					return syscall.EIO
-				}
-				return nil
-			})
-			_ = remove(r.store, tp("t", 0), tp("new", 0)) // A killed process returns nothing.
-			wasKilled = ops > allowedOps
-			r.open(r.mem.Kill())
-			record, _ := bootfile.Read(r.mem, "/d")
-			step := fmt.Sprintf("logs that are %s, after %d operations", name, allowedOps)
-			expectEqual(t, "the missing "+step, len(record.Missing), 0)
-			expectEqual(t, "the short "+step, len(r.store.ShortLogs()), 0)
-			if r.Log != nil {
-				expectEqual(t, "the end of the remaining "+step, r.LEO(), 30)
-			}
-			expectEqual(t, "a finished removal has left "+step, !wasKilled && r.Log != nil, false)
+		r := emptyReplica(t)
+		check(t, r.owner.SaveBoot(Boot{"b", 1}))
+		check(t, r.store.checkpointNames(r.owner))
+		check(t, retire(r.store, tp("t", 0)))
+		r.open(r.mem.Kill())
+		record, _ := bootfile.Read(r.mem, "/d")
+		expectEqual(t, "the missing logs after one was "+name, len(record.Missing), 0)
+	}
+}
+
+func TestKillWhileLogsAreSetAsideLeavesNoLoss(t *testing.T) {
+	killAtEachStep(t, (*Store).SetAsideAll, func(r *testReplica, step string) {
+		record, _ := bootfile.Read(r.mem, "/d")
+		expectEqual(t, "the missing logs "+step, len(record.Missing), 0)
+		expectEqual(t, "the short logs "+step, len(r.store.ShortLogs()), 0)
+	})
+}
+
+func TestLogWhoseDeletionIsInterruptedKeepsItsStart(t *testing.T) {
+	killAtEachStep(t, (*Store).Delete, func(r *testReplica, step string) {
+		if r.Log != nil {
+			expectEqual(t, "the log start offset "+step, r.LogStartOffset(), 4)
 		}
+	})
+}
+
+// killAtEachStep removes an empty log, and a log with the offsets 4 to 29 that all checkpoints name. It verifies the
+// store that opens after a kill before each file operation, and after the last.
+func killAtEachStep(t *testing.T, remove func(*Store, ...protocol.TopicPartition) error, verify func(r *testReplica, step string)) {
+	for allowedOps, wasKilled := 0, true; wasKilled; allowedOps++ {
+		r := fullReplica(t)
+		r.mu.Lock()
+		r.decideStartLocked(4)
+		r.mu.Unlock()
+		check(t, errors.Join(createLog(r, 0), r.owner.SaveBoot(Boot{"b", 1}), r.FlushAll(), r.SaveLogStart()))
+		check(t, errors.Join(r.store.checkpointNames(r.owner), r.owner.raiseHighWatermark(tp("t", 0), 30)))
+		ops := 0
+		r.mem.SetHook(func(vfs.Op) error {
+			if ops++; ops > allowedOps {
+				return syscall.EIO
+			}
+			return nil
+		})
+		_ = remove(r.store, tp("t", 0), tp("new", 0)) // A killed process returns nothing.
+		wasKilled = ops > allowedOps
+		r.open(r.mem.Kill())
+		step := fmt.Sprintf("after %d operations", allowedOps)
+		if r.Log != nil {
+			expectEqual(t, "the removal was interrupted "+step, wasKilled, true)
+			expectEqual(t, "the log end offset "+step, r.LEO(), 30)
+		}
+		verify(r, step)
 	}
 }
 
 func TestEmptyLogIsMissingAfterAKillUntilItIsPutBack(t *testing.T) {
 	r := emptyReplica(t)
 	check(t, r.owner.SaveBoot(Boot{"b", 1}))
-	check(t, r.store.checkpointRecoveryPoints(r.owner))
+	check(t, r.store.checkpointNames(r.owner))
 	for _, step := range []struct {
 		from, to  string
 		isMissing bool

@@ -171,17 +171,26 @@ func (d *Dir) forget(gone func(protocol.TopicPartition) bool) error {
 	d.checkpoint.Lock()
 	defer d.checkpoint.Unlock()
 	for name, saved := range d.checkpointsLocked() {
-		offsets := maps.Clone(*saved)
-		maps.DeleteFunc(offsets, func(tp protocol.TopicPartition, _ int64) bool { return gone(tp) })
-		if len(offsets) == len(*saved) {
+		if !hasKey(*saved, gone) {
 			continue
 		}
+		offsets := maps.Clone(*saved)
+		maps.DeleteFunc(offsets, func(tp protocol.TopicPartition, _ int64) bool { return gone(tp) })
 		if err := d.writeCheckpoint(name, offsets); err != nil {
 			return err
 		}
 		*saved = offsets
 	}
 	return nil
+}
+
+func hasKey(offsets map[protocol.TopicPartition]int64, matches func(protocol.TopicPartition) bool) bool {
+	for tp := range offsets {
+		if matches(tp) {
+			return true
+		}
+	}
+	return false
 }
 
 // lowerCheckpoints makes sure that the recovery point, the high watermark and the first dirty

@@ -7,7 +7,6 @@ import (
 	"math"
 	"path/filepath"
 
-	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
 
@@ -137,7 +136,6 @@ func (s *Store) dropFuture(tp protocol.TopicPartition) error {
 	}
 	s.deleteLater(l.owner, path, l.Config(), nil)
 	s.signal()
-	l.owner.forgetMoved(tp)
 	return l.owner.syncNames()
 }
 
@@ -169,16 +167,8 @@ func (s *Store) Replace(tp protocol.TopicPartition, future *Log, exchange func(r
 	}
 	if now, _ := s.Get(tp); now == future {
 		future.forgetMoveID()
-		wait.Signal(s.logAdded)
-		l.owner.forgetMoved(tp)
 	}
 	return nil
-}
-
-// forgetMoved takes a partition out of the checkpoints of a directory that its move has left. The log's later
-// deletion does not touch that directory. A failure is the directory's alone, so it does not fail the move.
-func (d *Dir) forgetMoved(tp protocol.TopicPartition) {
-	_ = d.forget(func(named protocol.TopicPartition) bool { return named == tp })
 }
 
 func (s *Store) replace(tp protocol.TopicPartition, l, future *Log) error {

@@ -419,17 +419,6 @@ func TestMoveToDiskThatFails(t *testing.T) {
 	}
 }
 
-func TestOnlyTheDirectoryThatHasALogNamesItAfterAMove(t *testing.T) {
-	w := moved(t)
-	source, target := w.store.dirs[0], w.store.dirs[1]
-	_, err := w.store.CreateFuture(crashTP, target)
-	check(t, errors.Join(err, w.checkpoints(), w.store.DropFuture(crashTP)))
-	expectEqual(t, "the target of a cancelled move names the log", target.remembers(crashTP), false)
-	expectEqual(t, "its source names the log", source.remembers(crashTP), true)
-	check(t, w.move(1))
-	expectEqual(t, "the source of a finished move names the log", source.remembers(crashTP), false)
-}
-
 // A log that is not here is created where it was ordered to, once.
 func TestPrefer(t *testing.T) {
 	w := moved(t)

@@ -47,13 +47,13 @@ func TestTruncationFreesSegmentsWithoutTheLogsLock(t *testing.T) {
 	})
 }
 
-func TestNamesThatDifferOnlyInCaseAreDeletedTogether(t *testing.T) {
+func TestNamesThatDifferOnlyInCaseAreSetAsideTogether(t *testing.T) {
 	withSyncedStore(t, func(t *testing.T, s *syncedStore) {
 		s.create(tp("Synced", 0), 0)
-		check(t, s.Delete(tp("Synced", 0), tp("synced", 0)))
+		check(t, s.SetAsideAll(tp("Synced", 0), tp("synced", 0)))
 		s.create(tp("synced", 0), 0)
 		if _, exists := s.Get(tp("Synced", 0)); exists {
-			t.Error("the log was not deleted")
+			t.Error("the log was not set aside")
 		}
 	})
 }

@@ -143,8 +143,8 @@ type Store struct {
 	// wake tells runDeletions that a removal may be due earlier. Size 1 is enough, because
 	// runDeletions checks all deleted logs each time.
 	wake chan struct{}
-	// logAdded tells Run that the checkpoints lack the name of a log. Size 1 is enough, because one checkpoint serves all.
-	logAdded chan struct{}
+	// logsChanged tells Run that a log was created or removed. Size 1 is enough, because one checkpoint serves all.
+	logsChanged chan struct{}
 	// flushers has an entry for each directory, and never changes.
 	flushers map[*Dir]flusher
 	// retainNow requests a retention pass. Size 1 is enough, because one pass serves all requests.
@@ -324,7 +324,7 @@ func (s *Store) Create(tp protocol.TopicPartition, topicID protocol.UUID, dir *D
 	if s.logCounts != nil {
 		s.logCounts[dir]++
 	}
-	wait.Signal(s.logAdded)
+	wait.Signal(s.logsChanged)
 	return l, nil
 }
 

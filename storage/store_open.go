@@ -45,7 +45,7 @@ func OpenStore(ctx context.Context, fsys vfs.FS, dirs []*Dir, cfg StoreConfig, l
 		volumeSyncLogs: volumeSyncLogs,
 		unopened:       map[protocol.TopicPartition]*unopened{},
 		futures:        map[protocol.TopicPartition]*Log{}, preferred: map[protocol.TopicPartition]*Dir{},
-		wake: make(chan struct{}, 1), retainNow: make(chan struct{}, 1), logAdded: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), retainNow: make(chan struct{}, 1), logsChanged: make(chan struct{}, 1),
 		toEvict: make(chan *Log, evictQueue), health: health{wake: make(chan struct{}, 1)},
 	}
 	s.flushers = s.newFlushers()

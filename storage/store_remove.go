@@ -3,98 +3,49 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
 	"github.com/klamm/klamm/internal/base/saturate"
+	"github.com/klamm/klamm/internal/base/wait"
 	"github.com/klamm/klamm/protocol"
 )
-
-// takenLogs are a partition's logs that the store no longer has, and whose directories still have their names.
-// Either log may be nil.
-type takenLogs struct {
-	tp              protocol.TopicPartition
-	current, future *Log
-}
-
-// take removes the logs of partitions from the store's maps and from the checkpoints. It returns them even if a
-// checkpoint fails. The caller holds changing, and renames their directories afterwards. In the opposite order, a crash
-// could leave a name without its directory, which counts as a loss against a later topic of that name.
-func (s *Store) take(tps []protocol.TopicPartition) ([]takenLogs, error) {
-	taken := make([]takenLogs, 0, len(tps))
-	names := map[*Dir]map[protocol.TopicPartition]bool{}
-	addName := func(d *Dir, tp protocol.TopicPartition) {
-		if names[d] == nil {
-			names[d] = map[protocol.TopicPartition]bool{}
-		}
-		names[d][tp] = true
-	}
-	s.mu.Lock()
-	for _, tp := range tps {
-		logs := takenLogs{tp, s.logs[tp], s.futures[tp]}
-		taken = append(taken, logs)
-		delete(s.logs, tp)
-		delete(s.futures, tp)
-		for _, l := range logs.all() {
-			addName(l.owner, tp)
-		}
-		if u := s.unopened[tp]; u != nil {
-			for _, f := range u.copies {
-				addName(f.dir, tp)
-			}
-		}
-	}
-	s.logCounts = nil
-	s.mu.Unlock()
-	var errs []error
-	for _, d := range s.dirs {
-		if names[d] == nil || d.Err() != nil {
-			continue
-		}
-		// A full volume must not prevent a deletion. Create forgets a name that has remained.
-		if err := d.forget(func(tp protocol.TopicPartition) bool { return names[d][tp] }); !isFull(err) {
-			errs = append(errs, err)
-		}
-	}
-	return taken, errors.Join(errs...)
-}
-
-func (t takenLogs) all() []*Log {
-	return slices.DeleteFunc([]*Log{t.current, t.future}, func(l *Log) bool { return l == nil })
-}
 
 // Delete removes logs from the store. It gives their directories -delete names, which are not
 // opened at a start, and Run removes the directories after a delay. Topics with the same names can
 // be created at once.
 func (s *Store) Delete(tps ...protocol.TopicPartition) error {
-	s.changing.lock(tps...)
-	defer s.changing.unlock(tps...)
-	taken, err := s.take(tps)
-	errs, renamed := []error{err}, map[*Dir]bool{}
-	for _, logs := range taken {
-		errs = append(errs, s.delete(logs, renamed))
+	var errs []error
+	renamed := map[*Dir]bool{}
+	for _, tp := range tps {
+		errs = append(errs, s.delete(tp, renamed))
 	}
 	for d := range renamed {
 		errs = append(errs, d.syncNames())
 	}
 	s.signal()
+	wait.Signal(s.logsChanged)
 	return errors.Join(errs...)
 }
 
 // delete renames a partition's logs for their deletion. It adds the log directories that must be
 // synced to the renamed set.
-func (s *Store) delete(logs takenLogs, renamed map[*Dir]bool) error {
+func (s *Store) delete(tp protocol.TopicPartition, renamed map[*Dir]bool) error {
+	s.changing.lock(tp)
+	defer s.changing.unlock(tp)
 	var errs []error
-	if found, err := s.retireUnopened(logs.tp, deleteDirSuffix); found {
+	l, future := s.take(tp)
+	if found, err := s.retireUnopened(tp, deleteDirSuffix); found {
 		errs = append(errs, err)
-	} else if logs.current == nil {
-		errs = append(errs, fmt.Errorf("delete log of %s: %w", logs.tp, protocol.ErrUnknownTopicOrPartition))
+	} else if l == nil {
+		errs = append(errs, fmt.Errorf("delete log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition))
 	}
-	for _, l := range logs.all() {
-		if l.owner.Err() != nil {
+	for _, l := range []*Log{l, future} {
+		if l == nil || l.owner.Err() != nil {
 			continue // a log in an offline directory is set aside when the directory is back
 		}
-		path, err := l.retire(logs.tp, deleteDirSuffix)
+		path, err := l.retire(tp, deleteDirSuffix)
 		if isFull(err) { // there is no room for the longer name
 			renamed[l.owner], errs = true, append(errs, s.fs.RemoveAll(l.Path()))
 			continue
@@ -109,6 +60,17 @@ func (s *Store) delete(logs takenLogs, renamed map[*Dir]bool) error {
 	return errors.Join(errs...)
 }
 
+// take removes a partition's log and its future replica from the store's maps, and returns them.
+func (s *Store) take(tp protocol.TopicPartition) (l, future *Log) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l, future = s.logs[tp], s.futures[tp]
+	delete(s.logs, tp)
+	delete(s.futures, tp)
+	s.logCounts = nil
+	return l, future
+}
+
 // SetAside renames a log that does not belong on this broker to a -stray directory, so that an
 // operator can inspect it. The store never removes that directory.
 func (s *Store) SetAside(tp protocol.TopicPartition) error { return s.SetAsideAll(tp) }
@@ -117,16 +79,47 @@ func (s *Store) SetAside(tp protocol.TopicPartition) error { return s.SetAsideAl
 func (s *Store) SetAsideAll(tps ...protocol.TopicPartition) error {
 	s.changing.lock(tps...)
 	defer s.changing.unlock(tps...)
-	taken, err := s.take(tps)
-	errs := []error{err}
-	for _, logs := range taken {
-		found, err := s.retireUnopened(logs.tp, strayDirSuffix)
-		if !found && len(logs.all()) == 0 {
-			err = fmt.Errorf("rename stray log of %s: %w", logs.tp, protocol.ErrUnknownTopicOrPartition)
+	taken := map[protocol.TopicPartition][]*Log{}
+	for _, tp := range tps {
+		l, future := s.take(tp)
+		taken[tp] = append(taken[tp], slices.DeleteFunc([]*Log{l, future}, func(l *Log) bool { return l == nil })...)
+	}
+	errs := []error{s.forgetStrays(taken)}
+	for _, tp := range slices.SortedFunc(maps.Keys(taken), protocol.TopicPartition.Compare) {
+		found, err := s.retireUnopened(tp, strayDirSuffix)
+		if !found && len(taken[tp]) == 0 {
+			err = fmt.Errorf("rename stray log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition)
 		}
 		errs = append(errs, err)
-		for _, l := range logs.all() {
-			errs = append(errs, s.setAside(l, logs.tp))
+		for _, l := range taken[tp] {
+			errs = append(errs, s.setAside(l, tp))
+		}
+	}
+	wait.Signal(s.logsChanged)
+	return errors.Join(errs...)
+}
+
+// forgetStrays takes logs out of the checkpoints before they are set aside. A broker often does that because it has found
+// a new topic of the same name, and after a crash the old offsets would count as a loss of that topic. A log that a crash
+// leaves under its name is then like a restored stray, which has no entries either.
+//
+// A deletion leaves the checkpoints to Run, because it is frequent, and because a log that it has not reached must keep
+// its log start offset.
+func (s *Store) forgetStrays(strays map[protocol.TopicPartition][]*Log) error {
+	owners := map[*Dir]bool{}
+	for _, logs := range strays {
+		for _, l := range logs {
+			owners[l.owner] = true
+		}
+	}
+	var errs []error
+	for _, d := range s.dirs {
+		if !owners[d] || d.Err() != nil {
+			continue
+		}
+		// On a full volume, Create forgets the name.
+		if err := d.forget(func(tp protocol.TopicPartition) bool { return len(strays[tp]) > 0 }); !isFull(err) {
+			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)

@@ -60,8 +60,7 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 			return nil
 		case <-recovery.C:
 			s.eachDir(s.checkpointRecoveryPoints)
-		case <-s.logAdded:
-			// After a crash, the name in a checkpoint is the only evidence that a missing log has existed.
+		case <-s.logsChanged:
 			settleTime := s.settleTime()
 			if namesDeadline.IsZero() {
 				namesDeadline = time.Now().Add(maxSettleTimes * settleTime)
@@ -69,7 +68,7 @@ func (s *Store) Run(ctx context.Context, highWatermarks func() iter.Seq2[protoco
 			namesDue = time.After(min(settleTime, time.Until(namesDeadline)))
 		case <-namesDue:
 			namesDeadline = time.Time{}
-			s.eachDir(s.checkpointRecoveryPoints)
+			s.eachDir(s.checkpointNames)
 		case <-starts.C:
 			s.eachDir(s.checkpointLogStarts)
 		case <-watermarks.C:
@@ -200,10 +199,10 @@ func (s *Store) saveLogStart(d *Dir, tp protocol.TopicPartition, starts logStart
 	return s.checkpointLogStarts(d)
 }
 
-// maxSettleTimes limits how long a stream of creations can postpone the checkpoint that names the new logs.
+// maxSettleTimes limits how long a stream of creations and deletions can postpone checkpointNames.
 const maxSettleTimes = 10
 
-// settleTime is how long no log must be created before a checkpoint names the new logs. A checkpoint
+// settleTime is how long no log must be created or removed before checkpointNames runs. A checkpoint
 // would hold up the creation of further logs, and its cost grows with their number.
 func (s *Store) settleTime() time.Duration {
 	s.mu.Lock()
@@ -211,12 +210,28 @@ func (s *Store) settleTime() time.Duration {
 	return saturate.Duration(1+len(s.logs)/idleLogsPerTick, 50*time.Millisecond)
 }
 
+// checkpointNames makes the checkpoints name exactly the logs that a directory has. After a crash, they are
+// the only evidence that a missing log has existed.
+func (s *Store) checkpointNames(d *Dir) error {
+	if err := s.checkpointRecoveryPoints(d); err != nil {
+		return err
+	}
+	s.creating.Lock()
+	defer s.creating.Unlock()
+	return s.forgetRemovedLogs(d)
+}
+
 // forget takes a removed log out of the checkpoints before a new log gets its name. The new log would
-// otherwise inherit its offsets. All other removed logs go in the same write. The caller holds s.creating.
+// otherwise inherit its offsets.
 func (s *Store) forget(d *Dir, tp protocol.TopicPartition) error {
 	if !d.remembers(tp) {
 		return nil
 	}
+	return s.forgetRemovedLogs(d)
+}
+
+// forgetRemovedLogs takes all logs that a directory no longer has out of its checkpoints. The caller holds s.creating.
+func (s *Store) forgetRemovedLogs(d *Dir) error {
 	s.mu.Lock()
 	logs, futures := maps.Clone(s.logs), maps.Clone(s.futures)
 	s.mu.Unlock()

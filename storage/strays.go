@@ -133,7 +133,7 @@ func (s *Store) RestoreStray(tp protocol.TopicPartition, stray Stray) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.logs[tp], s.logCounts = l, nil
-	wait.Signal(s.logAdded)
+	wait.Signal(s.logsChanged)
 	s.log.Info().Str("topic", tp.Topic).Int32("partition", tp.Partition).Str("path", stray.Path).Int64("end", l.LEO()).
 		Msg("restored a stray log, because its partition is assigned to this broker again")
 	return nil
