@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"strings"
 	"testing"
@@ -119,19 +120,38 @@ func TestRequestsToTheSourceAreCountedAndSlowedDown(t *testing.T) {
 	}
 }
 
+// startBucket returns a service that logs its warnings, and the error that a task has seen before the bucket's start.
+func startBucket(t *testing.T, log *strings.Builder) (_ *Service, seenByTask error) {
+	s := New(Config{Node: 1, Store: memstore.New(), FoundMarker: func(protocol.UUID) {}}, zerolog.New(log).Level(zerolog.WarnLevel))
+	apply(t, s, &record.RegisterBroker{BrokerID: 1})
+	apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: protocol.UUID{1}})
+	go s.watchBucket(t.Context())
+	synctest.Wait()
+	seenByTask = s.bucketErr()
+	apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: protocol.UUID{1}, StoreMarked: true})
+	return s, seenByTask
+}
+
 func TestTaskThatRanBeforeTheBucketsStartIsNoWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		s := New(Config{Node: 1, Store: memstore.New(), FoundMarker: func(protocol.UUID) {}}, zerolog.New(&log).Level(zerolog.WarnLevel))
-		apply(t, s, &record.RegisterBroker{BrokerID: 1})
-		apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: protocol.UUID{1}})
-		go s.watchBucket(t.Context())
-		synctest.Wait()
-		seenByTask := s.bucketErr()
-		apply(t, s, &record.FeatureLevel{Name: feature.Remote, Level: 1, StoreID: protocol.UUID{1}, StoreMarked: true})
+		s, seenByTask := startBucket(t, &log)
 		s.noteResult(&partition{Partition: new(replica.Partition)}, seenByTask)
 		if seenByTask == nil || s.bucketErr() != nil || log.Len() > 0 {
 			t.Errorf("the task has seen %v, the bucket has the error %v, and the log %q", seenByTask, s.bucketErr(), log.String())
 		}
 	})
+}
+
+func TestTaskThatMeetsATruncationIsNoWarning(t *testing.T) {
+	for cause, isWarning := range map[error]bool{protocol.ErrNotLeaderForPartition: false, protocol.ErrKafkaStorageError: true} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			s, _ := startBucket(t, &log)
+			s.noteResult(&partition{Partition: new(replica.Partition)}, fmt.Errorf("roll: %w", cause))
+			if (log.Len() > 0) != isWarning {
+				t.Errorf("after %v, the log is %q", cause, log.String())
+			}
+		})
+	}
 }

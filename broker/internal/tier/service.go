@@ -453,8 +453,8 @@ func (k task) tiered() bool { return k.Config.Log.Tiered }
 // noteResult records the outcome of a partition's tasks, and logs the first of a run of failures.
 func (s *Service) noteResult(t *partition, err error) {
 	// watchBucket logs the bucket's own failures. Its start may have ended since the task asked.
-	// A change of the leader during a task is no fault either.
-	isExpected := IsBucketStarting(err) || errors.Is(err, errHistoryChanged)
+	// A change of the leader during a task is no fault either, nor is a log that is truncated or closed meanwhile.
+	isExpected := IsBucketStarting(err) || errors.Is(err, errHistoryChanged) || errors.Is(err, protocol.ErrNotLeaderForPartition)
 	if t.setFailure(err) && s.bucketErr() == nil && !isExpected {
 		s.warn(t, err, "a task of tiered storage has failed; retrying")
 	}
