@@ -101,7 +101,7 @@ func (s *Store) SetAsideAll(tps ...protocol.TopicPartition) error {
 
 // forgetStrays takes logs out of the checkpoints before they are set aside. A broker often does that because it has found
 // a new topic of the same name, and after a crash the old offsets would count as a loss of that topic. A log that a crash
-// leaves under its name is then like a restored stray, which has no entries either.
+// leaves under its name then opens without entries, as it would if it were restored from a stray directory.
 //
 // A deletion leaves the checkpoints to Run, because it is frequent, and because a log that it has not reached must keep
 // its log start offset.
