@@ -379,7 +379,7 @@ var parts = []part{
 		steps: fixed(
 			// Remote records have no age for the lag tests, and sarama's tests create untiered topics.
 			feature("transactions", "groups").withEnv("KLAMM_PROFILE=tiered").
-				except("^Test(Lag|AbandonedGroups|AlertsIgnoreDeadGroups|SaramasOwn)"),
+				except("^Test(Lag|AbandonedGroups|GroupHasNoAge|AlertsIgnoreDeadGroups|SaramasOwn)"),
 			feature("clients", "replication").withEnv("KLAMM_PROFILE=tiered").
 				only("RoundTrip$|^Test(EachReadsWhatAllWrote|TransactionsOn|ReadsFromRack|BetweenHighWatermarkAndEnd|NeverOutOfRange)"),
 		),
