@@ -5,7 +5,6 @@ package replication
 import (
 	"errors"
 	"flag"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -34,10 +33,7 @@ const transactions = "TestTxnEtl"
 // application that its session ended. franz-go 1.22 does so, whatever the brokers do,
 // where a coordinator moves and
 //
-//   - FindCoordinator goes to a broker that was restarted since, or is away: it is sent
-//     once (doLoadCoordinators), and an OffsetFetch that needs it is not tried again
-//     (handleShardedReq), a JoinGroup once only (retryable.Request). TestFranzGivesUp
-//     shows it, and on Apache Kafka it is the same.
+//   - its JoinGroup meets a connection that a restart has closed (retryable.Request).
 //   - a rebalance is on: SyncGroup meets a coordinator that knows nothing of it
 //     (joinAndSync). A node that stops in order lets assignments be written first, and
 //     says for a while where to go to, which Kafka's do not; it is not enough.
@@ -171,10 +167,8 @@ func franzTests(t *testing.T, c *harness.Cluster, env ...string) (run func(flags
 	}
 }
 
-// After all nodes have restarted, franz-go gives up looking for a coordinator, even if it is told
-// to retry every closed connection. If that changes, its group tests should also run under
-// restarts.
-func TestFranzGivesUp(t *testing.T) {
+// All connections of the client are closed by then, also the connection for FindCoordinator.
+func TestFranzFindsACoordinatorAfterAllNodesHaveRestarted(t *testing.T) {
 	t.Parallel()
 	if !*suite {
 		t.Skip("is about franz-go: -suite")
@@ -195,7 +189,7 @@ func TestFranzGivesUp(t *testing.T) {
 		w.Node(id).Restart()
 	}
 	req := &kmsg.OffsetFetchRequest{Group: "g"}
-	if _, err := req.RequestWith(w.Within(), c); !errors.Is(err, io.EOF) {
-		t.Errorf("it says %v", err)
+	if _, err := req.RequestWith(w.Within(), c); err != nil {
+		t.Errorf("OffsetFetch: %v", err)
 	}
 }
