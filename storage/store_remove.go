@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 
@@ -77,15 +76,24 @@ func (s *Store) SetAside(tp protocol.TopicPartition) error { return s.SetAsideAl
 
 // SetAsideAll is like SetAside, but rewrites the checkpoints only once for all partitions.
 func (s *Store) SetAsideAll(tps ...protocol.TopicPartition) error {
+	if len(tps) == 0 {
+		return nil
+	}
+	tps = slices.Compact(slices.SortedFunc(slices.Values(tps), protocol.TopicPartition.Compare))
 	s.changing.lock(tps...)
 	defer s.changing.unlock(tps...)
-	taken := map[protocol.TopicPartition][]*Log{}
+	taken, owners := map[protocol.TopicPartition][]*Log{}, map[*Dir]bool{}
 	for _, tp := range tps {
-		l, future := s.take(tp)
-		taken[tp] = append(taken[tp], slices.DeleteFunc([]*Log{l, future}, func(l *Log) bool { return l == nil })...)
+		current, future := s.take(tp)
+		for _, l := range []*Log{current, future} {
+			if l != nil {
+				taken[tp] = append(taken[tp], l)
+				owners[l.owner] = true
+			}
+		}
 	}
-	errs := []error{s.forgetStrays(taken)}
-	for _, tp := range slices.SortedFunc(maps.Keys(taken), protocol.TopicPartition.Compare) {
+	errs := []error{s.forgetBeforeSetAside(owners)}
+	for _, tp := range tps {
 		found, err := s.retireUnopened(tp, strayDirSuffix)
 		if !found && len(taken[tp]) == 0 {
 			err = fmt.Errorf("rename stray log of %s: %w", tp, protocol.ErrUnknownTopicOrPartition)
@@ -99,26 +107,22 @@ func (s *Store) SetAsideAll(tps ...protocol.TopicPartition) error {
 	return errors.Join(errs...)
 }
 
-// forgetStrays takes logs out of the checkpoints before they are set aside. A broker often does that because it has found
-// a new topic of the same name, and after a crash the old offsets would count as a loss of that topic. A log that a crash
-// leaves under its name then opens without entries, as it would if it were restored from a stray directory.
+// forgetBeforeSetAside takes logs out of their directories' checkpoints before they are set aside. A broker often sets a log
+// aside because it has found a new topic of the same name, and after a crash the old offsets would count as a loss of that
+// topic. A log that a crash leaves under its name then opens without entries, as if it were restored from a stray directory.
 //
 // A deletion leaves the checkpoints to Run, because it is frequent, and because a log that it has not reached must keep
 // its log start offset.
-func (s *Store) forgetStrays(strays map[protocol.TopicPartition][]*Log) error {
-	owners := map[*Dir]bool{}
-	for _, logs := range strays {
-		for _, l := range logs {
-			owners[l.owner] = true
-		}
-	}
+func (s *Store) forgetBeforeSetAside(owners map[*Dir]bool) error {
+	s.creating.Lock()
+	defer s.creating.Unlock()
 	var errs []error
 	for _, d := range s.dirs {
 		if !owners[d] || d.Err() != nil {
 			continue
 		}
 		// On a full volume, Create forgets the name.
-		if err := d.forget(func(tp protocol.TopicPartition) bool { return len(strays[tp]) > 0 }); !isFull(err) {
+		if err := s.forgetRemovedLogs(d); !isFull(err) {
 			errs = append(errs, err)
 		}
 	}
