@@ -52,7 +52,9 @@ func distantSettings(port int) []string {
 
 // distanceGroup measures the throughput first, because the other cases restart a node, and a new JVM is slow.
 func (s *suite) distanceGroup() caseGroup {
-	on := withStandIn(&setup{nodes: 3, distant: true, warmup: s.warmup / 4}, false) // the load runs before any round trip is set
+	on := &setup{nodes: 3, distant: true, warmup: s.warmup / 4}
+	// Like the measured load, this load is not idempotent. It runs before any round trip is set.
+	on.standIn = new(producing("", on, 16<<10, false))
 
 	// The producers keep 40 MiB in flight, so that replication is the limit. They need several
 	// connections, because Kafka handles one request of a connection at a time.

@@ -36,7 +36,7 @@ var (
 
 // overloadGroup has the loads of integration/overload. Its clusters have the default timeouts.
 func (s *suite) overloadGroup() caseGroup {
-	three := withStandIn(&setup{nodes: 3, secured: true, warmup: s.warmup / 4, settings: []string{"min.insync.replicas=2"}}, true)
+	three := withStandIn(&setup{nodes: 3, secured: true, warmup: s.warmup / 4, settings: []string{"min.insync.replicas=2"}})
 	// The nodes of largeHost count 64 cores, as in a container with a CPU request and no limit. Kafka ignores the variable.
 	largeHost := *three
 	largeHost.environment = []string{"GOMAXPROCS=64"}

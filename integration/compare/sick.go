@@ -29,7 +29,7 @@ var (
 // The manual gives its figures as results at default settings, so this group adds no setting. The suite
 // itself gives both servers their listeners and log.segment.delete.delay.ms=100.
 func (s *suite) sickGroup(d *driver) caseGroup {
-	on := withStandIn(&setup{nodes: 3, ownDisks: true, gated: true, warmup: s.warmup / 4}, true)
+	on := withStandIn(&setup{nodes: 3, ownDisks: true, gated: true, warmup: s.warmup / 4})
 	g := clientGroup("sick", d)
 	load := clientLoad{driver: d, topics: g.topics, producers: 1, rate: modestRate}
 	g.outages, g.cases = true, []suiteCase{

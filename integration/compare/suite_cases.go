@@ -65,7 +65,7 @@ var (
 func (s *suite) groups() []caseGroup {
 	one := &setup{nodes: 1, tls: true, floor: true, suspend: true, warmup: s.warmup / 4}
 	three := &setup{nodes: 3, suspend: true, warmup: s.warmup}
-	failing := withStandIn(&setup{nodes: 3, warmup: s.warmup / 4}, true)
+	failing := withStandIn(&setup{nodes: 3, warmup: s.warmup / 4})
 	java, librdkafka := &driver{name: "Java", build: buildJava}, &driver{name: "librdkafka", build: buildLibrdkafka}
 	return []caseGroup{
 		clientRates(three, java),
@@ -164,8 +164,8 @@ func saturating(replication, batch int, idempotent bool) produceCase {
 }
 
 // withStandIn gives a setup whose first case is an outage a load that warms it up.
-func withStandIn(on *setup, idempotent bool) *setup {
-	on.standIn = new(producing("", on, 16<<10, idempotent))
+func withStandIn(on *setup) *setup {
+	on.standIn = new(producing("", on, 16<<10, true))
 	return on
 }
 

@@ -20,7 +20,7 @@ var (
 
 // zoneGroup has a broker that stands for a zone: it returns with a backlog, and has a narrow link to the leaders.
 func (s *suite) zoneGroup(d *driver) caseGroup {
-	on := withStandIn(&setup{nodes: 3, gated: true, warmup: s.warmup / 4}, true)
+	on := withStandIn(&setup{nodes: 3, gated: true, warmup: s.warmup / 4})
 	g := clientGroup("zone", d)
 	load := clientLoad{driver: d, topics: g.topics, producers: 1, rate: modestRate}
 	g.outages, g.cases = true, []suiteCase{{
