@@ -73,10 +73,6 @@ func TestSchemaRegistryManualRunsInOrder(t *testing.T) {
 		log, _ := os.ReadFile(filepath.Join(dir, "registry.log")) // the test fails anyway
 		t.Fatalf("%v\n%s\n%s\nregistry.log:\n%s", err, stdout, check.Clip(stderr), check.Clip(string(log)))
 	}
-	// The comment after a command is its output.
-	outputs := regexp.MustCompile(`(?m) # (.*)$`).FindAllStringSubmatch(script, -1)
-	check.Equal(t, "commands with an output", len(outputs), 2)
-	for _, output := range outputs {
-		check.Contains(t, stdout, "\n"+output[1]+"\n")
-	}
+	const printedByPython, printedByKlamm = `{'item': 'tea', 'quantity': 3}`, `{"item":"tea","quantity":3}`
+	check.Contains(t, stdout, "\n"+printedByPython+"\n", "\n"+printedByKlamm+"\n")
 }
