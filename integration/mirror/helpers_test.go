@@ -86,6 +86,16 @@ func deleteTopic(w *harness.World, topic string) {
 	check.NoError(w.T, kerr.ErrorForCode(harness.Ask[*kmsg.DeleteTopicsResponse](w, requests.DeleteTopics(topic)).Topics[0].ErrorCode))
 }
 
+// awaitFreeName waits until a deleted topic can be created again. Kafka on ZooKeeper ends a deletion after its response.
+func awaitFreeName(w *harness.World, topic string) {
+	w.T.Helper()
+	req := requests.CreateTopics(requests.Topic(topic, 1, 1))
+	req.ValidateOnly = true
+	w.Await("the end of the deletion of "+topic, func() bool {
+		return protocol.Error(harness.Ask[*kmsg.CreateTopicsResponse](w, req).Topics[0].ErrorCode) != protocol.ErrTopicAlreadyExists
+	})
+}
+
 func deleteRecords(w *harness.World, topic string, below int64) protocol.Error {
 	w.T.Helper()
 	return protocol.Error(harness.Ask[*kmsg.DeleteRecordsResponse](w, requests.DeleteRecords(topic, 0, below)).Topics[0].Partitions[0].ErrorCode)

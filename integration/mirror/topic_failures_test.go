@@ -67,6 +67,7 @@ func recreatedTopicStops(m *mirrortest.Mirror, topic string) {
 	source, target := mirrorThree(m, topic)
 	m.Pause(topic)
 	deleteTopic(source, topic)
+	awaitFreeName(source, topic)
 	clustertest.CreateOnAll(source, topic, 1)
 	mirrortest.Write(source, topic, 0, "v", "w", "x", "y", "z")
 	m.Resume()
