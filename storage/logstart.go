@@ -58,16 +58,42 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 }
 
 // withSavedStart saves the log start offset before it removes files, or else the next start would
-// take them for lost. On a full volume only the removal can make room, so it comes first.
+// take them for lost. On a full volume only the removal can make room, so it comes first. The same holds for
+// the leader epochs of the removed batches.
 func (l *Log) withSavedStart(remove func() error) error {
+	if err := l.maybeReplaceStaleEpochs(); err != nil {
+		return err
+	}
 	unsaved := l.SaveLogStart()
 	if unsaved != nil && !isFull(unsaved) {
 		return unsaved
 	}
-	if err := remove(); err != nil || unsaved == nil {
+	if err := remove(); err != nil {
+		return err
+	}
+	if err := l.maybeReplaceStaleEpochs(); err != nil || unsaved == nil {
 		return err
 	}
 	if err := l.SaveLogStart(); !isFull(err) {
+		return err
+	}
+	return nil
+}
+
+// maybeReplaceStaleEpochs saves the leader epochs of the records that are offloaded or dropped, unless a flush has
+// done so. The partition still has those records, but a start has no batches from which to correct a stale checkpoint.
+// As a leader, this replica would then make its followers truncate them.
+//
+// A full volume is no error. The checkpoint is removed then, so that a start does not rely on it. The caller holds syncing.
+func (l *Log) maybeReplaceStaleEpochs() error {
+	l.mu.Lock()
+	end := l.localStartLocked()
+	isStale := l.decidedStartLocked() < end && l.epochs.Unsaved(end)
+	l.mu.Unlock()
+	if !isStale {
+		return nil
+	}
+	if err := l.writeFailed(l.writeEpochs()); !isFull(err) {
 		return err
 	}
 	return nil
