@@ -311,6 +311,9 @@ func (l *Log) inheritStart(source *Log) error {
 	}
 	l.start = state
 	l.mu.Unlock()
+	if err := l.inheritDroppedEpochs(source); err != nil {
+		return err
+	}
 	if state.skipped.from < state.skipped.to {
 		if err := l.MarkSkipped(state.skipped.from, state.skipped.to); err != nil {
 			return err

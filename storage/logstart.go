@@ -49,6 +49,10 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 	if !due {
 		return 0, l.Err()
 	}
+	// Without room, the segments whose epochs are saved can still go, and so make room for the next pass.
+	if err := l.saveDroppedEpochs(); err != nil && !isFull(err) {
+		return 0, err
+	}
 	removed := 0
 	err := l.withSavedStart(func() (err error) {
 		removed, err = l.deleteSegmentsBelow(below)
@@ -58,20 +62,13 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 }
 
 // withSavedStart saves the log start offset before it removes files, or else the next start would
-// take them for lost. On a full volume only the removal can make room, so it comes first. The same holds for
-// the leader epochs of the removed batches.
+// take them for lost. On a full volume only the removal can make room, so it comes first.
 func (l *Log) withSavedStart(remove func() error) error {
-	if err := l.maybeReplaceStaleEpochs(); err != nil {
-		return err
-	}
 	unsaved := l.SaveLogStart()
 	if unsaved != nil && !isFull(unsaved) {
 		return unsaved
 	}
-	if err := remove(); err != nil {
-		return err
-	}
-	if err := l.maybeReplaceStaleEpochs(); err != nil || unsaved == nil {
+	if err := remove(); err != nil || unsaved == nil {
 		return err
 	}
 	if err := l.SaveLogStart(); !isFull(err) {
@@ -80,29 +77,10 @@ func (l *Log) withSavedStart(remove func() error) error {
 	return nil
 }
 
-// maybeReplaceStaleEpochs saves the leader epochs of the records that are offloaded or dropped, unless a flush has
-// done so. The partition still has those records, but a start has no batches from which to correct a stale checkpoint.
-// As a leader, this replica would then make its followers truncate them.
-//
-// A full volume is no error. The checkpoint is removed then, so that a start does not rely on it. The caller holds syncing.
-func (l *Log) maybeReplaceStaleEpochs() error {
-	l.mu.Lock()
-	end := l.localStartLocked()
-	isStale := l.decidedStartLocked() < end && l.epochs.Unsaved(end)
-	l.mu.Unlock()
-	if !isStale {
-		return nil
-	}
-	if err := l.writeFailed(l.writeEpochs()); !isFull(err) {
-		return err
-	}
-	return nil
-}
-
-// mayDeleteFirstLocked reports whether the first segment is closed, ends at or below an offset, and is not held.
-// A full volume overrides the hold.
+// mayDeleteFirstLocked reports whether the first segment is closed, ends at or below an offset, has no dropped records
+// with unsaved epochs, and is not held. A full volume overrides the hold.
 func (l *Log) mayDeleteFirstLocked(offset int64) bool {
-	if len(l.segments) == 1 || l.segments[1].Base > offset {
+	if len(l.segments) == 1 || l.segments[1].Base > offset || l.hasUnsavedDroppedEpochsLocked(l.segments[1].Base) {
 		return false
 	}
 	return l.segments[0] != l.held || l.owner.Full()

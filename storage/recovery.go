@@ -353,12 +353,16 @@ func (l *Log) wholeBatchFrom(file io.ReaderAt, base, from, size int64) (bool, er
 	return false, nil
 }
 
-// rebuildEpochsLocked takes the epochs from the batches of all segments.
+// rebuildEpochsLocked takes the epochs from the batches of all segments. It keeps the epochs of dropped records.
 func (l *Log) rebuildEpochsLocked(checked rebuiltFrom) error {
 	if !slices.ContainsFunc(l.segments, func(s *segment.Segment) bool { return !checked.hasWhole(s) }) {
 		return nil // recovery has seen them all
 	}
-	l.epochs.Entries = nil
+	if l.start.dropped != nil {
+		l.epochs.TruncateFromEnd(l.logStart)
+	} else {
+		l.epochs.Entries = nil
+	}
 	for _, s := range l.segments {
 		if err := l.walkLocked(s, 0, func(b batch.Batch, _ *segment.Scanner) error {
 			l.epochs.Observe(protocol.LeaderEpoch(b.LeaderEpoch()), b.BaseOffset())

@@ -124,6 +124,9 @@ func (l *Log) Offload(end int64, lastEpoch protocol.LeaderEpoch) error {
 	}
 	l.syncing.Lock()
 	err := l.markOffloaded()
+	if err == nil {
+		err = l.maybeReplaceStaleEpochs(end)
+	}
 	l.mu.Lock()
 	if i := l.segmentIndexLocked(end); err == nil && i > 0 && l.cfg.Tiered && end <= l.leo && l.agreesLocked(end, lastEpoch) {
 		l.offloadedTo = max(l.offloadedTo, l.segments[i].Base)
@@ -134,6 +137,19 @@ func (l *Log) Offload(end int64, lastEpoch protocol.LeaderEpoch) error {
 		_, err = l.DeleteSegmentsBelowStart()
 	}
 	return err
+}
+
+// maybeReplaceStaleEpochs saves the leader epochs below an offset if a full volume has made a flush postpone them.
+// After an offload, a start has no batches from which to correct a stale checkpoint. A missing checkpoint does no such
+// harm, because RestoreEpochs takes its entries from remote storage. The caller holds syncing.
+func (l *Log) maybeReplaceStaleEpochs(end int64) error {
+	l.mu.Lock()
+	isStale := l.epochs.Unsaved(end)
+	l.mu.Unlock()
+	if !isStale {
+		return nil
+	}
+	return l.writeFailed(l.writeEpochs())
 }
 
 // agreesLocked reports whether the log has no other history below end than one that ends in lastEpoch.

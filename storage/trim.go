@@ -182,6 +182,9 @@ func (t *trim) replace() error {
 	if err := t.expireBelow(fresh.Base); err != nil {
 		return err
 	}
+	if err := l.saveDroppedEpochs(); err != nil {
+		return err
+	}
 	return l.withSavedStart(func() error {
 		if err := t.install(out, fresh, producer.AppendSnapshot(nil, producers.State)); err != nil {
 			return err

@@ -32,7 +32,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	}
 	l.mu.Lock()
 	err := l.usableLocked()
-	first, start, leo := max(l.segments[0].Base, l.offloadedTo), l.logStart, l.leo
+	first, start, leo := max(l.segments[0].Base, l.offloadedTo), l.decidedStartLocked(), l.leo
 	if err == nil && offset >= leo {
 		l.epochs.TruncateFromEnd(offset)
 	}
@@ -43,7 +43,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	case offset < 0:
 		return fmt.Errorf("truncate %s to %d", l.path, offset)
 	case offset < first:
-		return l.truncateFully(min(offset, start)) // a tiered log must not raise its start
+		return l.truncateFully(min(offset, start)) // the partition still has the offloaded or dropped records
 	}
 	return l.truncate(offset)
 }
@@ -130,7 +130,8 @@ func (l *Log) finishCut() error {
 		}
 		return l.fail(err)
 	}
-	if err := l.writeEpochs(); err != nil {
+	// If the stale checkpoint has to stay, a start corrects it from the batches.
+	if err := l.writeEpochs(); err != nil && !errors.Is(err, errNoSpace) {
 		return l.fail(fmt.Errorf("write %s in %s: %w", checkpoint.EpochsFile, l.path, err))
 	}
 	l.mu.Lock()
@@ -320,10 +321,11 @@ func (l *Log) growLocked(s *segment.Segment, end, offset int64) error {
 }
 
 // writeEpochs makes the epochs durable: those of a leader that is gone must not
-// come back for the offsets that were cut.
+// come back for the offsets that were cut. On a full volume it removes the checkpoint instead, or
+// returns errNoSpace if the log needs that file for dropped records (dropped_epochs.go).
 func (l *Log) writeEpochs() error {
 	l.mu.Lock()
-	entries, saved := l.epochs.Entries, l.epochs.Saved
+	entries, saved, hasDropped := l.epochs.Entries, l.epochs.Saved, l.start.dropped != nil
 	l.epochs.Saved = entries
 	l.mu.Unlock()
 	if slices.Equal(entries, saved) {
@@ -331,6 +333,12 @@ func (l *Log) writeEpochs() error {
 	}
 	path := filepath.Join(l.path, checkpoint.EpochsFile)
 	err := durable.WriteFile(l.fs, path, checkpoint.FormatEpochs(entries))
+	if isFull(err) && hasDropped {
+		l.mu.Lock()
+		l.epochs.Saved = saved
+		l.mu.Unlock()
+		return l.owner.refused(err)
+	}
 	if isFull(err) { // without the file, a start takes the epochs from the batches
 		l.mu.Lock()
 		l.epochs.Saved = checkpoint.UnreadableEpochs
