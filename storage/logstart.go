@@ -49,10 +49,6 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 	if !due {
 		return 0, l.Err()
 	}
-	// Without room, the segments whose epochs are saved can still go, and so make room for the next pass.
-	if err := l.saveDroppedEpochs(); err != nil && !isFull(err) {
-		return 0, err
-	}
 	removed := 0
 	err := l.withSavedStart(func() (err error) {
 		removed, err = l.deleteSegmentsBelow(below)
@@ -77,10 +73,10 @@ func (l *Log) withSavedStart(remove func() error) error {
 	return nil
 }
 
-// mayDeleteFirstLocked reports whether the first segment is closed, ends at or below an offset, has no dropped records
-// with unsaved epochs, and is not held. A full volume overrides the hold.
+// mayDeleteFirstLocked reports whether the first segment is closed, ends at or below an offset, and is not held.
+// A full volume overrides the hold.
 func (l *Log) mayDeleteFirstLocked(offset int64) bool {
-	if len(l.segments) == 1 || l.segments[1].Base > offset || l.hasUnsavedDroppedEpochsLocked(l.segments[1].Base) {
+	if len(l.segments) == 1 || l.segments[1].Base > offset {
 		return false
 	}
 	return l.segments[0] != l.held || l.owner.Full()

@@ -183,5 +183,6 @@ func (m *Manager) resetAddingReplica(p *Partition, log partitionLog, after *meta
 	}
 	m.log.Info().Str("topic", p.tp.Topic).Int32("partition", p.tp.Partition).
 		Msg("restarting the copy of a compacted replica that a reassignment adds")
-	return p.truncateLocked(log.TruncateFullyAndStartAt, log.LogStartOffset())
+	start, _ := decidedStart(log)
+	return p.truncateLocked(log.TruncateFullyAndStartAt, start)
 }

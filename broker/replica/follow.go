@@ -179,7 +179,8 @@ func (p *Partition) truncateDivergedLocked(at Position, epoch protocol.LeaderEpo
 	offset, committed := divergence(epoch, end, p.log.EndOffsetFor), p.highWatermark
 	truncate, to := p.log.TruncateTo, offset
 	if p.undoesCompactionLocked(offset) || (p.config.Log.Tiered && offset < localStart(p.log)) {
-		truncate, to = p.log.TruncateFullyAndStartAt, min(offset, p.log.LogStartOffset())
+		start, _ := decidedStart(p.log)
+		truncate, to = p.log.TruncateFullyAndStartAt, min(offset, start)
 	}
 	if err := p.truncateLocked(truncate, to); err != nil {
 		return err

@@ -67,6 +67,39 @@ func TestFollowerStartsOverIfATruncationWouldUndoACompactionOrAnOffload(t *testi
 	}
 }
 
+// dropFirstSegment lets a follower free a full volume. It drops the offsets below 2, which its leader still has.
+func (h *hosted) dropFirstSegment() {
+	h.t.Helper()
+	h.mem().SetHook(func(vfs.Op) error { return syscall.ENOSPC })
+	if h.log().Roll() == nil {
+		h.t.Fatal("the log has rolled on a full volume")
+	}
+	h.mem().SetHook(nil)
+	_, err := h.log().Retain(2)
+	noError(h.t, err)
+	wantEqual(h.t, "the first readable offset", h.log().LogStartOffset(), 2)
+}
+
+func TestCompactedFollowerThatStartsOverFetchesItsDroppedRecordsAgain(t *testing.T) {
+	add := func(c *record.PartitionChange) { c.AddingReplicas = brokerIDs{1} }
+	for name, startOver := range map[string]func(*hosted){
+		"for a truncation":   func(h *hosted) { noError(h.t, truncate(h.p(), 3)) },
+		"for a reassignment": func(h *hosted) { h.change(func(c *record.PartitionChange) { c.Leader = 2 }, add) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHosted(t)
+			h.reconfigure(func(c *TopicConfig) { c.Log.Compaction.Enabled, c.Log.RetentionBytes = true, 0 })
+			h.write(timed(1, 2))
+			noError(t, h.log().Roll())
+			h.write(timed(1), timed(1))
+			h.elect(2, 2)
+			h.dropFirstSegment()
+			startOver(h)
+			wantEqual(t, "the LEO", h.log().LEO(), 0)
+		})
+	}
+}
+
 func TestTieredFollowerThatStartsOverForABatchKeepsNoHighWatermark(t *testing.T) {
 	h := newHosted(t)
 	h.reconfigure(func(c *TopicConfig) { c.Log.Tiered = true })
