@@ -7,18 +7,19 @@ package storage
 //   - No batch is left to correct a stale entry. As a leader, this replica would make its followers truncate
 //     the records that it has to fetch again.
 //
-// So a follower removes no dropped record whose epoch the checkpoint lacks, and keeps the checkpoint on a full volume.
+// So a follower saves the epochs before it removes dropped records, or as soon as the removal has made room. It keeps
+// the checkpoint on a full volume.
 
-// hasUnsavedDroppedEpochsLocked reports whether the checkpoint is stale for the dropped records below an offset.
+// hasUnsavedDroppedEpochsLocked reports whether the checkpoint is stale for the dropped records.
 // Logs that agree on the epoch at an offset agree on all before it (KIP-101).
-func (l *Log) hasUnsavedDroppedEpochsLocked(end int64) bool {
-	return l.start.dropped != nil && l.decidedStartLocked() < end && l.epochs.IsCorrected(end-1)
+func (l *Log) hasUnsavedDroppedEpochsLocked() bool {
+	return l.decidedStartLocked() < l.logStart && l.epochs.IsCorrected(l.logStart-1)
 }
 
 // saveDroppedEpochs saves the leader epochs of the dropped records, unless a flush has done so. The caller holds syncing.
 func (l *Log) saveDroppedEpochs() error {
 	l.mu.Lock()
-	isStale := l.hasUnsavedDroppedEpochsLocked(l.logStart)
+	isStale := l.hasUnsavedDroppedEpochsLocked()
 	l.mu.Unlock()
 	if !isStale {
 		return nil

@@ -44,44 +44,24 @@ func TestFollowerSavesTheEpochsOfTheRecordsThatItDrops(t *testing.T) {
 	r.expectEpochs(want)
 }
 
-func TestFollowerWithoutRoomDropsOnlyRecordsWhoseEpochsAreSaved(t *testing.T) {
-	for name, c := range map[string]struct {
-		regainsRoom bool
-		missingEnd  int64
-	}{
-		"the volume stays full":  {false, 10},
-		"the removal makes room": {true, replicaEnd},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := droppingFollower(t)
-			want := r.Epochs()
-			r.mem.SetHook(refuseEpochs)
-			r.retain()
-			if c.regainsRoom {
-				r.mem.SetHook(nil)
-			}
-			r.retain()
-			r.open(r.mem.Kill())
-			expectMissingStart(t, r.Log, c.missingEnd)
-			r.expectEpochs(want)
-		})
+// refuseEpochsUntilRemoval is a full volume on which the removal of the first segment makes room.
+func refuseEpochsUntilRemoval() func(vfs.Op) error {
+	hasRoom := false
+	return func(op vfs.Op) error {
+		if hasRoom = hasRoom || (op.Kind == "remove" && filepath.Base(op.Path) == segment.FileName(0, segment.LogSuffix)); hasRoom {
+			return nil
+		}
+		return refuseEpochs(op)
 	}
 }
 
-func TestFollowerWithoutRoomRemovesWhatItsLeaderHasDeleted(t *testing.T) {
-	r := droppingFollower(t)
-	r.mem.SetHook(refuseEpochs)
-	r.retain()
-	check(t, r.AdvanceLogStart(20))
-	r.retain()
-	expectEqual(t, "the number of segments", r.SegmentCount(), 2)
-}
-
 func TestPowerCutWhileAFollowerDropsRecordsKeepsTheirEpochs(t *testing.T) {
-	for name, hook := range map[string]func(vfs.Op) error{"with room": nil, "without room": refuseEpochs} {
+	for _, isFull := range []bool{false, true} {
 		for step, done := 1, false; !done; step++ {
 			r := droppingFollower(t)
-			r.mem.SetHook(hook)
+			if isFull {
+				r.mem.SetHook(refuseEpochsUntilRemoval())
+			}
 			r.mem.CutPowerAt(r.mem.Ops() + step)
 			_, err := r.Retain(replicaEnd)
 			done = err == nil
@@ -89,10 +69,30 @@ func TestPowerCutWhileAFollowerDropsRecordsKeepsTheirEpochs(t *testing.T) {
 			r.expectStart(0, 0)
 			for offset := range r.LEO() {
 				if got, want := r.EpochFor(offset), replicaBatch(t, int(offset)).LeaderEpoch(); int32(got) != want {
-					t.Fatalf("%s, step %d: offset %d has leader epoch %d, want %d", name, step, offset, got, want)
+					t.Fatalf("full volume %t, step %d: offset %d has leader epoch %d, want %d", isFull, step, offset, got, want)
 				}
 			}
 		}
+	}
+}
+
+// A snapshot of the volume can keep the space of the removed files.
+func TestFollowerDropsRecordsWithoutRoomForTheirEpochs(t *testing.T) {
+	for _, regainsRoom := range []bool{false, true} {
+		r := droppingFollower(t)
+		want := r.Epochs()
+		r.mem.SetHook(refuseEpochs)
+		r.retain()
+		expectEqual(t, "the number of segments", r.SegmentCount(), 1)
+		if regainsRoom {
+			r.mem.SetHook(nil)
+			r.retain()
+		} else {
+			want = want[:2]
+		}
+		r.open(r.mem.Kill())
+		expectMissingStart(t, r.Log, replicaEnd)
+		r.expectEpochs(want)
 	}
 }
 

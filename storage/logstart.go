@@ -45,6 +45,7 @@ func (l *Log) DeleteSegmentsBelowStart() (int, error) {
 	defer l.syncing.Unlock()
 	l.mu.Lock()
 	below, due := l.localStartLocked(), len(l.segments) > 1 && l.segments[1].Base <= l.localStartLocked()
+	due = due || l.hasUnsavedDroppedEpochsLocked() // an earlier removal has not made room for them
 	l.mu.Unlock()
 	if !due {
 		return 0, l.Err()
@@ -86,6 +87,10 @@ func (l *Log) mayDeleteFirstLocked(offset int64) bool {
 func (l *Log) deleteSegmentsBelow(offset int64) (int, error) {
 	removed := 0
 	for {
+		// On a full volume only a removal can make room for the epochs, so each one is followed by another attempt.
+		if err := l.saveDroppedEpochs(); err != nil && !isFull(err) {
+			return removed, err
+		}
 		l.mu.Lock()
 		if err := l.usableLocked(); err != nil || !l.mayDeleteFirstLocked(offset) {
 			l.mu.Unlock()
