@@ -18,13 +18,7 @@ func (l *Log) hasUnsavedDroppedEpochsLocked() bool {
 
 // saveDroppedEpochs saves the leader epochs of the dropped records, unless a flush has done so. The caller holds syncing.
 func (l *Log) saveDroppedEpochs() error {
-	l.mu.Lock()
-	isStale := l.hasUnsavedDroppedEpochsLocked()
-	l.mu.Unlock()
-	if !isStale {
-		return nil
-	}
-	return l.writeFailed(l.writeEpochs())
+	return l.saveEpochsIf(l.hasUnsavedDroppedEpochsLocked)
 }
 
 // inheritDroppedEpochs gives a future replica the leader epochs of the records that it could not copy, and saves them.
@@ -33,9 +27,7 @@ func (l *Log) inheritDroppedEpochs(source *Log) error {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
 	l.mu.Lock()
-	if from := l.decidedStartLocked(); from < l.logStart {
-		l.epochs.Replace(0, l.logStart, EpochsBetween(history, from, l.logStart))
-	}
+	l.adoptEpochsLocked(history, l.decidedStartLocked(), l.logStart)
 	l.mu.Unlock()
 	return l.saveDroppedEpochs()
 }

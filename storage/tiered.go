@@ -61,8 +61,14 @@ func (l *Log) RestoreEpochs(history []EpochEntry) {
 	if len(l.epochs.Entries) > 0 {
 		known = min(known, l.epochs.Entries[0].Start)
 	}
-	if known > l.logStart {
-		l.epochs.Replace(0, known, EpochsBetween(history, l.logStart, known))
+	l.adoptEpochsLocked(history, l.logStart, known)
+}
+
+// adoptEpochsLocked makes the log's epochs begin with the part of a history that describes the offsets from up to
+// to (exclusive). An empty range changes nothing.
+func (l *Log) adoptEpochsLocked(history []EpochEntry, from, to int64) {
+	if from < to {
+		l.epochs.Replace(0, to, EpochsBetween(history, from, to))
 	}
 }
 
@@ -143,13 +149,7 @@ func (l *Log) Offload(end int64, lastEpoch protocol.LeaderEpoch) error {
 // After an offload, a start has no batches from which to correct a stale checkpoint. A missing checkpoint does no such
 // harm, because RestoreEpochs takes its entries from remote storage. The caller holds syncing.
 func (l *Log) maybeReplaceStaleEpochs(end int64) error {
-	l.mu.Lock()
-	isStale := l.epochs.Unsaved(end)
-	l.mu.Unlock()
-	if !isStale {
-		return nil
-	}
-	return l.writeFailed(l.writeEpochs())
+	return l.saveEpochsIf(func() bool { return l.epochs.Unsaved(end) })
 }
 
 // agreesLocked reports whether the log has no other history below end than one that ends in lastEpoch.

@@ -320,6 +320,17 @@ func (l *Log) growLocked(s *segment.Segment, end, offset int64) error {
 	return nil
 }
 
+// saveEpochsIf writes the leader epoch checkpoint if it is stale for the caller's purpose. The caller holds syncing.
+func (l *Log) saveEpochsIf(isStaleLocked func() bool) error {
+	l.mu.Lock()
+	isStale := isStaleLocked()
+	l.mu.Unlock()
+	if !isStale {
+		return nil
+	}
+	return l.writeFailed(l.writeEpochs())
+}
+
 // writeEpochs makes the epochs durable: those of a leader that is gone must not
 // come back for the offsets that were cut. On a full volume it removes the checkpoint instead, or
 // returns errNoSpace if the log needs that file for dropped records (dropped_epochs.go).
