@@ -161,7 +161,7 @@
 // the same producer IDs. Even seeds fail over amid the faults. In odd seeds, each partition must catch up or stop once
 // the faults have ended, and is then promoted under new faults. The checks cover invariants 16 to 20 and 29. Package
 // admin cannot use the simulated network, so mirror_close_test.go performs the steps of that package with package
-// mirrorgroups.
+// mirrorgroups. Few seeds make the source rewrite copied records unnoticed, so mirror_rewrite_test.go scripts that case.
 //
 // Consumer groups and a share group advance on the source, and delete the input that they have processed. One group
 // makes a trial commit on the target, and then continues on the source. Some seeds add share consumers, or long

@@ -67,13 +67,16 @@ func newMirror(d *driver, seed uint64) *mirror {
 		copiesWild: seed%4 != 0,
 		makesGaps:  seed%5 == 4,
 		overlaps:   seed%5 < 2,
-		deletable:  map[protocol.TopicPartition]int64{},
-		scanned:    map[protocol.TopicPartition]int64{},
 	}
-	m.target = d.addWorld(^seed, to) // with the same seed, the topics would get the same IDs
+	m.addTarget(d, to)
+	return m
+}
+
+func (m *mirror) addTarget(d *driver, to mix) {
+	m.deletable, m.scanned = map[protocol.TopicPartition]int64{}, map[protocol.TopicPartition]int64{}
+	m.target = d.addWorld(^m.source.seed, to) // with the same seed, the topics would get the same IDs
 	m.target.mirror, m.target.afterStep = m, m.step
 	m.target.check.mirrored = map[mirrorEvent]int{}
-	return m
 }
 
 // run returns the target. Even seeds fail over amid the faults, and odd ones promote a complete copy.
