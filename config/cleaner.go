@@ -63,13 +63,16 @@ func (l Layers) cleaner() Cleaner {
 	return c
 }
 
-// checkCleaner warns of values that are replaced, and of a cleaner that is off.
+// checkCleaner warns of values that are replaced or not honoured, and of a cleaner that is off.
 func (r *reader) checkCleaner() {
 	file := Layers{Static: func(name string) (string, bool) { return r.values[name].Value, r.set(name) }}
 	for _, name := range positiveCleanerKeys {
 		if _, ok := file.positive(name); !ok {
 			r.warn(name, "expected a positive number; using the default, %s", brokerIndex[name].Default)
 		}
+	}
+	if file.checkCompactionLags() != nil {
+		r.warn("log.cleaner."+maxLagKey, "it is less than log.cleaner.%s, and no record is compacted before that time", minLagKey)
 	}
 	for _, name := range []string{"log.cleaner.enable", "log.cleaner.threads"} {
 		if r.set(name) && file.cleaner().Threads == 0 {

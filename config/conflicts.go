@@ -38,6 +38,20 @@ func (l Layers) checkBounded(name, text string) error {
 	return nil
 }
 
+const (
+	minLagKey = "min.compaction.lag.ms"
+	maxLagKey = "max.compaction.lag.ms"
+)
+
+// checkCompactionLags refuses a maximum lag that the cleaner cannot honour, because it always waits for the minimum lag.
+// The text is Kafka's.
+func (l Layers) checkCompactionLags() error {
+	if least, most := l.topicValue(minLagKey).Int, l.topicValue(maxLagKey).Int; least > most {
+		return errorf("conflict topic config setting %s (%d) > %s (%d)", minLagKey, least, maxLagKey, most)
+	}
+	return nil
+}
+
 // Conflict is a broker config that another one forbids.
 type Conflict struct {
 	Key    string

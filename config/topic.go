@@ -254,26 +254,21 @@ func ValidateTopicChange(overrides map[string]string, layers Layers, from Tierin
 		value, ok := overrides[name]
 		return value, ok
 	}
-	var minLag, maxLag int64
 	for i := range topicKeys {
 		key := &topicKeys[i]
 		set := key.resolveRequested(layers)
 		if set.Null {
 			continue
 		}
-		value, err := key.Parse(set.Value)
-		if err != nil {
+		if _, err := key.Parse(set.Value); err != nil {
 			return err
 		}
-		switch key.Name {
-		case "min.compaction.lag.ms":
-			minLag = value.Int
-		case "max.compaction.lag.ms":
-			maxLag = value.Int
-		}
 	}
-	if minLag > maxLag {
-		return errorf("conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", minLag, maxLag)
+	// A conflict between two broker defaults must not block every topic, including the coordinators' topics.
+	_, setsMinLag := overrides[minLagKey]
+	_, setsMaxLag := overrides[maxLagKey]
+	if err := layers.checkCompactionLags(); err != nil && (setsMinLag || setsMaxLag) {
+		return err
 	}
 	return from.validate(layers)
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/klamm/klamm/protocol"
@@ -73,6 +74,21 @@ func TestValidateTopic(t *testing.T) {
 		case test.want != "" && !errors.Is(err, protocol.ErrInvalidConfig):
 			t.Errorf("%s=%q: %v is not INVALID_CONFIG", test.key, test.value, err)
 		}
+	}
+}
+
+func TestConflictingDefaultLagsAreNamedAndBlockNoTopic(t *testing.T) {
+	const lags = "log.cleaner.min.compaction.lag.ms=7 log.cleaner.max.compaction.lag.ms=5"
+	if err := ValidateTopic(map[string]string{"cleanup.policy": "compact"}, Layers{Static: layerOf(lags)}); err != nil {
+		t.Errorf("a topic that sets neither lag is refused: %v", err)
+	}
+	t.Chdir(t.TempDir())
+	c, err := loadText(t, minimal+strings.ReplaceAll(lags, " ", "\n"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(c.Warnings) != 1 || c.Warnings[0].Key != "log.cleaner.max.compaction.lag.ms" {
+		t.Errorf("the file causes the warnings %v", c.Warnings)
 	}
 }
 
